@@ -491,7 +491,9 @@ module internal ClientCommands =
             command
                 "cost"
                 "Estimate the monthly cost of a Tansu cluster, and suggest the setting that would save the most."
-                [ flag "" "price" $"Override a list price: {GivenPrice.Allowed}; may be repeated." ]
+                [
+                    flag "" "price" $"Override a list price: {GivenPrice.Allowed}; may be repeated."
+                ]
             command
                 "support-bundle"
                 "Collect versions, settings, warnings and metrics from all Tansu brokers for a bug report."
@@ -607,7 +609,10 @@ module internal ClientCommands =
             "tansu group reset-offsets shop --all-topics --at -10m --execute"
           ]
         | "apply"
-        | "export" -> [ "tansu export -b kafka:9092 > topics.yaml"; "tansu apply topics.yaml --execute" ]
+        | "export" -> [
+            "tansu export -b kafka:9092 > topics.yaml"
+            "tansu apply topics.yaml --execute"
+          ]
         | "backup" -> [ "tansu backup ./tansu-data s3://bucket/backup --execute" ]
         | "restore" -> [
             "tansu restore s3://bucket/backup ./tansu-data --execute"

@@ -267,7 +267,12 @@ type CommandLine private () =
                 Choice2Of2(Print(Help.ofCommand command))
             | Some command -> parseCommand command.Name arguments[2..]
 
-    static let settle (import: Map<string, string> -> (string -> string option) -> string -> string option) (variable: string -> string option) (dotEnv: Map<string, string>) (parsed: ParsedArguments) =
+    static let settle
+        (import: Map<string, string> -> (string -> string option) -> string -> string option)
+        (variable: string -> string option)
+        (dotEnv: Map<string, string>)
+        (parsed: ParsedArguments)
+        =
         // The environment takes precedence over the file. An empty variable counts as not set.
         let merged name =
             match variable name with
@@ -379,15 +384,15 @@ type CommandLine private () =
             | Ok options -> RunBroker(options, missing)
         | Server(flags, Some(rounds, json)) ->
             withStore flags.TryFind (fun options ->
-                    match Value.wholeNumber 1 Verification.MaxRounds rounds with
-                    | Ok rounds when TrialReading.isAsked flags ->
-                        match TrialReading.read options rounds flags with
-                        | Ok trial -> UseStores(TryCluster trial, json, missing)
-                        | Error line -> refuse "tansu verify-store" line
-                    | Ok rounds ->
-                        let dataStore = options.Get BrokerFlags.DataStore
-                        VerifyStore(options.Get BrokerFlags.StorageEngine, dataStore, rounds, json, missing)
-                    | Error allowed -> Refuse($"tansu: --rounds: expected {allowed}", 2))
+                match Value.wholeNumber 1 Verification.MaxRounds rounds with
+                | Ok rounds when TrialReading.isAsked flags ->
+                    match TrialReading.read options rounds flags with
+                    | Ok trial -> UseStores(TryCluster trial, json, missing)
+                    | Error line -> refuse "tansu verify-store" line
+                | Ok rounds ->
+                    let dataStore = options.Get BrokerFlags.DataStore
+                    VerifyStore(options.Get BrokerFlags.StorageEngine, dataStore, rounds, json, missing)
+                | Error allowed -> Refuse($"tansu: --rounds: expected {allowed}", 2))
 
     // A URL in the wrong place would come back in the message, with its password.
     static let withoutSecrets (arguments: string array) (command: Command) =
@@ -402,7 +407,12 @@ type CommandLine private () =
             Refuse(Array.collect BrokerArguments.split arguments |> Array.fold hide text, exitCode)
         | _ -> command
 
-    static let withImported (import: VariableImport) (names: string seq) (flags: Map<string, string>) (variable: string -> string option) =
+    static let withImported
+        (import: VariableImport)
+        (names: string seq)
+        (flags: Map<string, string>)
+        (variable: string -> string option)
+        =
         let given = Dictionary<string, string>()
 
         for name in names do
@@ -420,7 +430,14 @@ type CommandLine private () =
 
     static let noImport = VariableImport(fun _ -> Map.empty)
 
-    static let parse import (names: string seq) (arguments: string array) version (variable: Func<string, string | null>) (dotEnvText: string | null) =
+    static let parse
+        import
+        (names: string seq)
+        (arguments: string array)
+        version
+        (variable: Func<string, string | null>)
+        (dotEnvText: string | null)
+        =
         let variable name =
             variable.Invoke name |> Option.ofObj |> Option.map Value.unquoted
 
@@ -484,7 +501,9 @@ type CommandLine private () =
         CommandLine.ParseHere(arguments, version, folder, Action<string> ignore, noImport)
 
     /// Reads a command line in the same way, and gives `warn` the lines of `NearMisses`. Only a broker calls `import`.
-    static member ParseHere(arguments: string array, version: string, folder: string, warn: Action<string>, import: VariableImport) : Command =
+    static member ParseHere
+        (arguments: string array, version: string, folder: string, warn: Action<string>, import: VariableImport)
+        : Command =
         let path = Path.Combine(folder, ".env")
 
         try

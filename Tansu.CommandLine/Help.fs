@@ -137,7 +137,11 @@ module internal Help =
 
     // Returns an argument as the usage line shows it. A test compares the brackets with the parser's behavior.
     let private usageOf (command: ClientCommand) (argument: ClientFlag) =
-        let dots = if argument.Purpose.Contains "may be repeated" then "..." else ""
+        let dots =
+            if argument.Purpose.Contains "may be repeated" then
+                "..."
+            else
+                ""
 
         match command.Name with
         | "acl delete"

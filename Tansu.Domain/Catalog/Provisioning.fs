@@ -60,7 +60,9 @@ module Provisioning =
     let private driftOf (actual: TopicSpec) (wanted: TopicSpec) =
         let differs name value =
             match TopicConfig.tryFind name with
-            | Some definition -> TopicConfig.written definition (TopicConfig.effective name actual.SpecConfigs) <> value
+            | Some definition ->
+                TopicConfig.written definition (TopicConfig.effective name actual.SpecConfigs)
+                <> value
             | None -> true
 
         let configs = Map.filter differs wanted.SpecConfigs
@@ -99,7 +101,9 @@ module Provisioning =
                 QuotaSpecs = newQuotas
             }
             DriftedTopics = oldTopics |> Array.choose (fun topic -> driftOf topics[topic.SpecName] topic)
-            DriftedQuotas = oldQuotas |> Array.choose (fun quota -> quotaDriftOf quotas[quota.SpecEntity] quota)
+            DriftedQuotas =
+                oldQuotas
+                |> Array.choose (fun quota -> quotaDriftOf quotas[quota.SpecEntity] quota)
         }
 
     /// Describes the cluster of a catalog.
@@ -116,7 +120,10 @@ module Provisioning =
         AclSpecs = Security.acls state.Security
         QuotaSpecs = [|
             for KeyValue(entity, quotas) in state.Security.Quotas ->
-                { SpecEntity = entity; SpecLimits = Map [ for quota in ClientQuota.named quotas -> quota.Key, quota.Value ] }
+                {
+                    SpecEntity = entity
+                    SpecLimits = Map [ for quota in ClientQuota.named quotas -> quota.Key, quota.Value ]
+                }
         |]
     }
 
@@ -133,7 +140,10 @@ module Provisioning =
     /// Whether a new value of a topic config may delete data that the present value keeps. Both values are valid.
     let deletesMore (name: string) (present: string) (wanted: string) =
         let limit (text: string) =
-            if int64 text < 0L then System.Int64.MaxValue else int64 text
+            if int64 text < 0L then
+                System.Int64.MaxValue
+            else
+                int64 text
 
         match name with
         | "cleanup.policy" -> (Array.except (TopicConfig.elements present) (TopicConfig.elements wanted)).Length > 0

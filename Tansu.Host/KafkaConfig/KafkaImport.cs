@@ -87,7 +87,7 @@ internal sealed class KafkaImport
     private void WarnOfIgnored()
     {
         var all = _settings.Unused;
-        if (Array.Exists(all, static one => KafkaNames.EquivalentOf(one.Key) is not null || KafkaNames.IsCritical(one.Key)))
+        if (all.Any(static one => KafkaNames.EquivalentOf(one.Key) is not null || KafkaNames.IsCritical(one.Key)))
         {
             AddList(Warnings, "Kafka settings are ignored unless you set KAFKA_CONFIG=env", all.Select(WithEquivalent));
         }
@@ -106,7 +106,8 @@ internal sealed class KafkaImport
             return;
         }
 
-        var quorum = _settings.Peek("controller.quorum.voters") ?? _settings.Peek("controller.quorum.bootstrap.servers");
+        var quorum = _settings.Peek("controller.quorum.voters")
+            ?? _settings.Peek("controller.quorum.bootstrap.servers");
         if ((quorum is { Items.Length: > 1 } ? quorum : roles is { Items: ["broker"] } ? roles : null) is { } several)
         {
             throw several.Error(
@@ -132,7 +133,8 @@ internal sealed class KafkaImport
         }
         else if ((Users is not null || _settings.Peek("super.users") is not null)
             && _settings.Peek("allow.everyone.if.no.acl.found") is null
-            && (_settings.Own(flag) ?? _settings.Own(BrokerFlags.SuperUsers) ?? _settings.Own(BrokerFlags.AdminUser)) is null)
+            && (_settings.Own(flag) ?? _settings.Own(BrokerFlags.SuperUsers)
+                ?? _settings.Own(BrokerFlags.AdminUser)) is null)
         {
             _settings.Variables[flag.Variable] = "true";
             Notes.Add("authorizer.class.name is not set, so every client has full access to resources without ACLs");
@@ -153,7 +155,8 @@ internal sealed class KafkaImport
                 var value = _settings.Use(setting.Key)!.Value;
                 if (long.TryParse(value, CultureInfo.InvariantCulture, out var number))
                 {
-                    value = number < 0 && config.Name == "retention.ms" ? "-1" : $"{(decimal)number * UnitMsOf(setting)}";
+                    value = number < 0 && config.Name == "retention.ms" ? "-1"
+                        : $"{(decimal)number * UnitMsOf(setting)}";
                 }
 
                 var valid = TopicConfig.validate(config.Name, value);
@@ -175,7 +178,8 @@ internal sealed class KafkaImport
         var controllers = _settings.Peek("controller.listener.names")?.Items ?? [];
         var areListenersKnown = _listeners.Length > 0 && _settings.Own(BrokerFlags.ListenerUrl) is null;
         return KafkaNames.Matches($"{setting.Key}={setting.Value}", Implied)
-            || (controllers.Select(ListenerSpec.PrefixOf).Any(HasPrefix) && !_listeners.Any(one => HasPrefix(one.Prefix)))
+            || (controllers.Select(ListenerSpec.PrefixOf).Any(HasPrefix)
+                && !_listeners.Any(one => HasPrefix(one.Prefix)))
             || (areListenersKnown && KeystorePasswords is null && (HasPrefix("ssl.") || HasPrefix("tls.")))
             || (areListenersKnown && Users is null && HasPrefix("sasl."))
 
@@ -190,7 +194,7 @@ internal sealed class KafkaImport
         if (ignored.FindAll(static one => KafkaNames.IsCritical(one.Key)) is [_, ..] critical)
         {
             throw new KafkaConfigException(string.Join('\n', critical.Select(static one =>
-                $"{WithEquivalent(one)}: cannot apply this security or retention setting. Remove it to start without it")));
+                $"{WithEquivalent(one)}: cannot apply this security or retention setting; replace or remove it")));
         }
 
         AddList(Notes, "Kafka settings applied", _settings.Used.Select(static one => one.Name));

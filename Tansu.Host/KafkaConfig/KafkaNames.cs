@@ -59,7 +59,8 @@ internal static class KafkaNames
         "sasl.oauthbearer.sub.claim.name" => BrokerFlags.OauthPrincipalClaim,
         "socket.request.max.bytes" => BrokerFlags.MaxRequestBytes,
         "ssl.principal.mapping.rules" => BrokerFlags.TlsPrincipalMappingRules,
-        _ when Matches(key, SameName) => BrokerFlags.All.FirstOrDefault(one => one.Name == $"--{key.Replace('.', '-')}"),
+        _ when Matches(key, SameName) =>
+            BrokerFlags.All.FirstOrDefault(one => one.Name == $"--{key.Replace('.', '-')}"),
         _ => null,
     };
 

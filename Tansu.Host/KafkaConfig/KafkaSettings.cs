@@ -68,14 +68,20 @@ internal sealed class KafkaSettings
     /// <summary>Adds a properties file. Variables override it, as in the images.</summary>
     public void AddFile(string path)
     {
-        foreach (var (name, value) in ReadFile(BrokerFlags.KafkaConfig.Name, path, JavaProperties.Parse))
+        var properties = ReadFile(BrokerFlags.KafkaConfig.Name, path, JavaProperties.Parse);
+        if (properties.Count == 0)
+        {
+            throw new KafkaConfigException($"{path} has no settings; check that the right file is mounted");
+        }
+
+        foreach (var (name, value) in properties)
         {
             // A line that is no property may be the rest of a password, so the message must not repeat it.
             if (!name.All(static one => char.IsAsciiLetterOrDigit(one) || one is '.' or '_' or '-')
                 || name.StartsWith(Prefix, StringComparison.Ordinal))
             {
                 throw new KafkaConfigException(
-                    $"{path} is not a server.properties file: expected only # comments and lines such as num.partitions=3");
+                    $"{path} is not a server.properties file: expected only lines such as num.partitions=3");
             }
 
             var setting = new KafkaSetting(name, name, value);

@@ -25,7 +25,8 @@ internal static class ListenerImport
             throw advertised!.Error($"listener {unbound.Name} is not in {source.Name}");
         }
 
-        var listeners = addresses.ConvertAll(one => new ListenerSpec(one.Name, ProtocolOf(one.Name, protocols, source)));
+        var listeners =
+            addresses.ConvertAll(one => new ListenerSpec(one.Name, ProtocolOf(one.Name, protocols, source)));
         if (settings.Own(BrokerFlags.ListenerUrl) is not null && listeners.Exists(one => one.HasSasl || one.HasTls))
         {
             throw source.Error("--listener-url (LISTENER_URL) would override its TLS or SASL; set only one of them");
@@ -43,7 +44,8 @@ internal static class ListenerImport
             && told.TrueForAll(static one => one.Port != "0");
         urls = listeners.Zip(told, static (listener, address) => listener.Url(
             address.Host is "" or "0.0.0.0" or AllAddresses ? Dns.GetHostName() : address.Host, address.Port));
-        settings.Set(BrokerFlags.AdvertisedListenerUrl, advertised ?? (isImplied ? source : null), string.Join(',', urls));
+        settings.Set(
+            BrokerFlags.AdvertisedListenerUrl, advertised ?? (isImplied ? source : null), string.Join(',', urls));
         return [.. listeners];
     }
 

@@ -52,7 +52,8 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
         try
         {
             // The images write variables into a properties file, where a backslash continues a line.
-            return JaasEntry.Parse(setting.Value.ReplaceLineEndings("\n").Replace("\\\n", " ", StringComparison.Ordinal));
+            return JaasEntry.Parse(
+                setting.Value.ReplaceLineEndings("\n").Replace("\\\n", " ", StringComparison.Ordinal));
         }
         catch (FormatException failure)
         {

@@ -48,7 +48,8 @@ internal sealed class TlsImport(KafkaSettings settings, ListenerSpec[] listeners
         var auth = withoutSasl.Length == 0 ? null : settings.UseShared(withoutSasl, "ssl.client.auth") ?? general;
         var truststore = Named("truststore") ?? settings.Use("tls.truststore.file")
             ?? Mounted("truststore.jks") ?? Mounted("truststore.pem");
-        settings.Set(BrokerFlags.TlsPrincipalMappingRules, settings.UseShared(withoutSasl, "ssl.principal.mapping.rules"));
+        settings.Set(
+            BrokerFlags.TlsPrincipalMappingRules, settings.UseShared(withoutSasl, "ssl.principal.mapping.rules"));
         if (auth is not null && !auth.Value.Equals("none", StringComparison.OrdinalIgnoreCase))
         {
             settings.Set(BrokerFlags.TlsClientAuthentication, auth);

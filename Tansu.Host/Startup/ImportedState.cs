@@ -75,7 +75,7 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import)
         else if (stored.IsEmpty && !broker.Settings.Options.Has(BrokerFlags.OauthJwksUrl))
         {
             broker.Log.Warning(
-                "Kafka's settings define no SASL user, so no client can authenticate. Set ADMIN_USER and ADMIN_PASSWORD");
+                "No SASL user is defined, so no client can authenticate. Set ADMIN_USER and ADMIN_PASSWORD");
         }
     }
 }

@@ -52,7 +52,11 @@ internal sealed class ClusterFile
     {
         try
         {
-            return new(path, CertificateFiles.ReadText(setting, path));
+            // A failed export leaves an empty file, which must not pass for a cluster without differences.
+            var text = CertificateFiles.ReadText(setting, path);
+            return string.IsNullOrWhiteSpace(text)
+                ? throw new ClusterFileException($"{path} is empty; to declare nothing, write 'topics: []'")
+                : new(path, text);
         }
         catch (KafkaClientException failure)
         {

@@ -12,7 +12,7 @@ internal sealed class YamlReader(string path, string text)
     private const int MaxDepth = 16;
     private const int MaxKeys = 256;
 
-    private readonly Parser _parser = new(new StringReader(text));
+    private readonly Parser _parser = new(new StringReader(WithoutJsonComments(text)));
     private readonly Dictionary<string, FileNode> _anchors = [];
 
     /// <summary>Reads all documents of the file.</summary>
@@ -33,7 +33,11 @@ internal sealed class YamlReader(string path, string text)
         }
         catch (YamlException failure)
         {
-            throw new FileNode(path, failure.End.Line).Error($"invalid YAML or JSON: {failure.Message}");
+            // The scanner reports a tab after a key without a position.
+            var line = failure.End.Index == 0 && failure.Message.Contains(" tab ", StringComparison.Ordinal)
+                ? Array.FindIndex(text.Split('\n'), static one => one.TrimStart(' ').StartsWith('\t')) + 1
+                : failure.End.Line;
+            throw new FileNode(path, Math.Max(1, line)).Error($"invalid YAML or JSON: {failure.Message}");
         }
         catch (Exception failure) when (failure is InvalidOperationException or ArgumentException or IOException)
         {
@@ -42,6 +46,11 @@ internal sealed class YamlReader(string path, string text)
                 .Error("invalid YAML or JSON at or after this line; check brackets and quotes");
         }
     }
+
+    /// <summary>Blanks the // lines that editors allow in JSON, and keeps the line numbers.</summary>
+    private static string WithoutJsonComments(string text) => text.AsSpan().TrimStart() is ['{' or '/', ..]
+        ? string.Join('\n', text.Split('\n').Select(static line => line.TrimStart() is ['/', '/', ..] ? "" : line))
+        : text;
 
     private FileNode Read(int depth)
     {

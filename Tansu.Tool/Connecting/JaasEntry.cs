@@ -95,7 +95,8 @@ internal sealed record JaasEntry(string Module, IReadOnlyDictionary<string, stri
             else
             {
                 var start = position;
-                while (position < text.Length && !char.IsWhiteSpace(text[position]) && !symbols.Contains(text[position]))
+                while (position < text.Length && !char.IsWhiteSpace(text[position])
+                    && !symbols.Contains(text[position]))
                 {
                     position++;
                 }

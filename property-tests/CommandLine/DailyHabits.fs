@@ -76,7 +76,10 @@ let private reading =
         testCase "version prints the OpenSSL version after the lines that scripts parse"
         <| fun () ->
             use scratch = new Scratch()
-            let printed argument = (runBy tansu scratch.Path [] [ argument ]).Result.output
+
+            let printed argument =
+                (runBy tansu scratch.Path [] [ argument ]).Result.output
+
             Expect.isMatch (printed "--version") @"^tansu \S+\s+\z" "one line"
 
             if OperatingSystem.IsLinux() then

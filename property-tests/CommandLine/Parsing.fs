@@ -427,7 +427,7 @@ let private declared () =
         owner.GetProperty(name, flags).GetValue target
 
     let table = get (typeof<Command>.Assembly.GetType "Tansu.CommandLine.ClientCommands") "all" null
-    [ for command in table :?> Collections.IEnumerable -> string (get (command.GetType()) "Name" command) ]
+    [ for command in (table :?> Collections.IEnumerable) -> string (get (command.GetType()) "Name" command) ]
 
 let private optionalArguments =
     testCase "the usage line has brackets exactly if a command runs without its arguments"

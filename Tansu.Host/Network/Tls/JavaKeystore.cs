@@ -14,7 +14,8 @@ internal static class JavaKeystore
     private static ReadOnlySpan<byte> JksVersion2 => [0xFE, 0xED, 0xFE, 0xED, 0, 0, 0, 2];
 
     /// <summary>Detects both formats by content, since keytool also writes PKCS #12 to files named .jks.</summary>
-    public static bool IsKeystore(ReadOnlySpan<byte> bytes) => bytes is [0x30, >= 0x80, ..] || bytes.StartsWith(JksVersion2);
+    public static bool IsKeystore(ReadOnlySpan<byte> bytes) =>
+        bytes is [0x30, >= 0x80, ..] || bytes.StartsWith(JksVersion2);
 
     /// <summary>Returns the first private key and all certificates, starting with the key's own.</summary>
     /// <exception cref="TlsFileException">The file is corrupt, or none of the passwords opens it.</exception>
@@ -25,10 +26,12 @@ internal static class JavaKeystore
         {
             try
             {
-                var blocks = bytes.AsSpan().StartsWith(JksVersion2) ? OfJks(bytes, password) : OfPkcs12(bytes, password);
+                var blocks =
+                    bytes.AsSpan().StartsWith(JksVersion2) ? OfJks(bytes, password) : OfPkcs12(bytes, password);
                 return string.Join('\n', blocks);
             }
-            catch (Exception failure) when (failure is CryptographicException or AsnContentException or ArgumentException)
+            catch (Exception failure) when (failure
+                is CryptographicException or AsnContentException or ArgumentException)
             {
                 last = failure;
             }

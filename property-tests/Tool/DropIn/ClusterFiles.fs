@@ -15,7 +15,8 @@ open Tansu.PropertyTests.CommandLine.DropInRig
 let private specOf (text: string) = ClusterFile("f", text).Spec
 
 let private example () =
-    let page = File.ReadAllText $"{Machine.repository}/docs/guides/topics-from-a-file.md"
+    let page =
+        File.ReadAllText $"{Machine.repository}/docs/guides/topics-from-a-file.md"
 
     String.concat "" [
         for block in Regex.Matches(page, "(?s)```yaml\n((topics|acls|quotas):.*?)```") -> block.Groups[1].Value
@@ -40,6 +41,7 @@ let private invalid = [
     "topics: [a]\ntopics: [b]", 2, "duplicate key"
     "topics:\n- name: a\n   partitions: 3", 3, "invalid YAML"
     "topics:\n- name: a\n  config:\n    retension.ms: 1", 4, "Did you mean 'retention.ms'?"
+    "# a\n\ntopics:\n\t- a", 4, "tab"
     orders 0 "1", 3, "partitions must be"
     orders 1 "soon", 5, "retention.ms"
     orders 1 "", 5, "must have a single value"
@@ -64,7 +66,7 @@ let private reading = [
             [
                 "# Größe\n---\n" + orders 3 "1d # one day" + "acls:\n---\n"
                 "topics: [{<<: {partitions: '3', name: x}, name: orders, config: {retention.ms: \"86400000\"}}]"
-                "{\n\t\"topics\":[{\"name\":\"orders\",\"partitions\":3,\n\t\"config\":{\"retention.ms\":86400000}}]}"
+                "{\n// a\n\t\"topics\":[{\"name\":\"orders\",\"partitions\":3,\n\t\"config\":{\"retention.ms\":86400000}}]}"
             ] do
             for encoding in [ Encoding.UTF8; Encoding.Unicode ] do
                 File.WriteAllText($"{scratch.Path}/f", text.ReplaceLineEndings "\r\n", encoding)
@@ -82,7 +84,9 @@ let private reading = [
 
         for _ in 1..2000 do
             let mutate (text: string) _ =
-                text.Remove(random.Next text.Length, 1).Insert(random.Next text.Length, string symbols[random.Next symbols.Length])
+                text
+                    .Remove(random.Next text.Length, 1)
+                    .Insert(random.Next text.Length, string symbols[random.Next symbols.Length])
 
             try
                 List.fold mutate text [ 0 .. random.Next 3 ] |> specOf |> ignore
@@ -101,9 +105,15 @@ let private commands = [
     <| fun () ->
         use scratch = new Scratch()
         use source = RealBroker.Start(scratch.Path, loopback, superUser)
-        let odd = "---\ntopics: ['null', '007']\nacls: [{principal: 'User:CN=ü, O=#😀', group: '*', operations: ALL}]"
+
+        let odd =
+            "---\ntopics: ['null', '007']\nacls: [{principal: 'User:CN=ü, O=#😀', group: '*', operations: ALL}]"
+
         let file = save scratch "a.yaml" (example () + odd)
-        (tool source 0 $"apply {file} --dry-run").Output |> has [ "create topic orders: partitions=6"; "Dry run" ]
+
+        (tool source 0 $"apply {file} --dry-run").Output
+        |> has [ "create topic orders: partitions=6"; "Dry run" ]
+
         (tool source 0 $"apply {file} --json").Output |> has [ "\"executed\": false" ]
         Expect.equal (specOf (tool source 0 "export").Output) (specOf "") "a dry run changes nothing"
         tool source 0 $"apply {file} --execute" |> ignore
@@ -117,19 +127,34 @@ let private commands = [
         Expect.equal (specOf (tool source 0 "export --json").Output) spec "JSON"
         Expect.hasLength (specOf (tool source 0 "export -t ord*").Output).TopicSpecs 1 "a pattern"
 
-        let flags = loopback @ [ "--storage-engine"; "memory://"; "--apply"; save scratch "b.yaml" exported ]
+        let flags =
+            loopback
+            @ [ "--storage-engine"; "memory://"; "--apply"; save scratch "b.yaml" exported ]
+
         use target = RealBroker.Start(scratch.Path, flags, superUser)
         Expect.equal (tool target 0 "export").Output exported "the other cluster"
 
     testCase "apply alters but never deletes, and a restart with the old file undoes nothing"
     <| fun () ->
         use scratch = new Scratch()
-        let quota (rate: int) = $"quotas: [{{user: a, producer_byte_rate: {rate}}}]"
-        let flags = loopback @ [ "--apply"; save scratch "old.yaml" (orders 2 "2d" + "- other\n" + quota 1) ]
+
+        let quota (rate: int) =
+            $"quotas: [{{user: a, producer_byte_rate: {rate}}}]"
+
+        let flags =
+            loopback
+            @ [ "--apply"; save scratch "old.yaml" (orders 2 "2d" + "- other\n" + quota 1) ]
+
         use broker = RealBroker.Start(scratch.Path, flags)
-        let apply text = tool broker 0 ("apply --execute " + save scratch "new.yaml" text)
+
+        let apply text =
+            tool broker 0 ("apply --execute " + save scratch "new.yaml" text)
+
         let altered = apply (orders 4 "1d" + quota 2)
-        altered.Output |> has [ "partitions 2 -> 4, retention.ms 172800000 -> 86400000"; "Applied 2 changes" ]
+
+        altered.Output
+        |> has [ "partitions 2 -> 4, retention.ms 172800000 -> 86400000"; "Applied 2 changes" ]
+
         altered.Error |> has [ "may delete data"; "cannot be undone" ]
         (apply (orders 1 "1d")).Error |> has [ "keeping its 4 partitions" ]
         broker.Terminate() |> ignore
@@ -144,6 +169,7 @@ let private commands = [
         use scratch = new Scratch()
 
         let files = [
+            save scratch "empty.yaml" "", "is empty"
             save scratch "large.yaml" "topics:\n- fine\n- {name: huge, partitions: 2000000000}", "line 3: topic huge"
             save scratch "lockout.yaml" ("topics: [fine]\n" + reader), "line 3: with these ACLs nobody"
         ]
@@ -166,13 +192,22 @@ let private commands = [
         use mock = new S3Mock.S3Mock(S3Mock.ordinary)
 
         let fileOf (prefix: string) =
-            save scratch prefix ("topics:\n" + String.concat "" [ for number in 1..1000 -> $"- {prefix}{number}\n" ])
+            save
+                scratch
+                prefix
+                ("topics:\n"
+                 + String.concat "" [ for number in 1..1000 -> $"- {prefix}{number}\n" ])
 
         let variables =
-            [ "STORAGE_ENGINE", "s3://test/a"; "LINK_URL", "tcp://127.0.0.1:0"; "APPLY", fileOf "early" ]
+            [
+                "STORAGE_ENGINE", "s3://test/a"
+                "LINK_URL", "tcp://127.0.0.1:0"
+                "APPLY", fileOf "early"
+            ]
             @ Map.toList (S3Server.environment (mock.Endpoint 0))
 
-        let brokers = List.init 10 (fun _ -> RealBroker.Begin(scratch.Path, loopback, variables))
+        let brokers =
+            List.init 10 (fun _ -> RealBroker.Begin(scratch.Path, loopback, variables))
 
         let commitsWith (prefix: string) =
             mock.Requests
@@ -185,7 +220,11 @@ let private commands = [
         try
             let created = [
                 for broker in brokers do
-                    Expect.hasLength (Running.cells (tool broker 0 "topic list early1000").Output) 2 "ready means created"
+                    Expect.hasLength
+                        (Running.cells (tool broker 0 "topic list early1000").Output)
+                        2
+                        "ready means created"
+
                     int (Regex.Match(broker.Log, @"created (\d+) topics").Groups[1].Value)
             ]
 

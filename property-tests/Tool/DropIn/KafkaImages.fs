@@ -52,9 +52,13 @@ let private startWith (scratch: Scratch) (given: (string * string) list) =
     let ports = Collections.Concurrent.ConcurrentDictionary<string, int>()
 
     let move (found: Match) =
-        "://127.0.0.1:" + string (ports.GetOrAdd(found.Groups[1].Value, Machine.freePort ()))
+        "://127.0.0.1:"
+        + string (ports.GetOrAdd(found.Groups[1].Value, Machine.freePort ()))
 
-    let moved = [ for name, value in given -> name, Regex.Replace(value, @"://[^:]*:(\d+)", move) ]
+    let moved = [
+        for name, value in given -> name, Regex.Replace(value, @"://[^:]*:(\d+)", move)
+    ]
+
     let broker = RealBroker.Start(scratch.Path, [], ("KAFKA_CONFIG", "env") :: moved)
     Expect.isFalse (Regex.IsMatch(broker.Log, "ignored|-secret")) broker.Log
     broker
@@ -63,11 +67,14 @@ let private login (broker: RealBroker) (scheme: string) (user: string) (password
     variables "BOOTSTRAP_" $"SERVER={scheme}://{broker.Bootstrap} USER={user} PASSWORD={password} MECHANISM=PLAIN"
 
 let private sasl (scratch: Scratch) (users: string) =
-    let text = $"// Users\nKafkaServer {{\n org.apache.kafka.common.security.plain.PlainLoginModule required\n{users};\n}};"
+    let text =
+        $"// Users\nKafkaServer {{\n org.apache.kafka.common.security.plain.PlainLoginModule required\n{users};\n}};"
 
     apache "SASL_PLAINTEXT" "SASL_PLAINTEXT_HOST" "SASL_PLAINTEXT"
     @ variables "KAFKA_SASL_" "ENABLED_MECHANISMS=PLAIN MECHANISM_INTER_BROKER_PROTOCOL=PLAIN"
-    @ [ "KAFKA_OPTS", "-Xmx1g -Djava.security.auth.login.config=" + save scratch "jaas.conf" text ]
+    @ [
+        "KAFKA_OPTS", "-Xmx1g -Djava.security.auth.login.config=" + save scratch "jaas.conf" text
+    ]
 
 /// A key and its certificate for 127.0.0.1, which Java's keytool wrote in JKS format with the password `jks-secret`.
 let private jks = $"{Machine.repository}/property-tests/Tool/DropIn/keystore.jks"
@@ -86,22 +93,35 @@ let tests =
                 use broker = startWith scratch given
                 tool broker 0 "topic create orders" |> ignore
 
-                for address in Regex.Matches(Regex.Match(broker.Started.Result, @"advertised as \S+").Value, @"127[^,]+") do
+                for address in
+                    Regex.Matches(Regex.Match(broker.Started.Result, @"advertised as \S+").Value, @"127[^,]+") do
                     (toolWith [] 0 $"topic list -b {address}").Output |> has [ "orders" ]
 
         testCase "Apache, SASL: JAAS users authenticate, and a restart applies new passwords and the authorizer"
         <| fun () ->
             use scratch = new Scratch()
-            use first = startWith scratch (sasl scratch "user_alice=\"a-secret\" user_gone=\"g-secret\"")
-            toolWith (login first "sasl+tcp" "alice" "a-secret") 0 "topic create a" |> ignore
+
+            use first =
+                startWith scratch (sasl scratch "user_alice=\"a-secret\" user_gone=\"g-secret\"")
+
+            toolWith (login first "sasl+tcp" "alice" "a-secret") 0 "topic create a"
+            |> ignore
+
             first.Terminate() |> ignore
 
             let authorizer =
-                variables "KAFKA_" "AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer SUPER_USERS=User:root"
+                variables
+                    "KAFKA_"
+                    "AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer SUPER_USERS=User:root"
 
-            use second = startWith scratch (sasl scratch "user_alice=\"b-secret\" user_root=\"r-secret\"" @ authorizer)
+            use second =
+                startWith scratch (sasl scratch "user_alice=\"b-secret\" user_root=\"r-secret\"" @ authorizer)
+
             second.Log |> has [ "1 users that are not in Kafka's settings" ]
-            let create user password exitCode = (toolWith (login second "sasl+tcp" user password) exitCode "topic create b").Error
+
+            let create user password exitCode =
+                (toolWith (login second "sasl+tcp" user password) exitCode "topic create b").Error
+
             Expect.isMatch (create "alice" "a-secret" 1) "(?i)authentication" "the old password"
             create "alice" "b-secret" 1 |> has [ "TOPIC_AUTHORIZATION_FAILED" ]
             create "root" "r-secret" 0 |> ignore
@@ -111,7 +131,10 @@ let tests =
             use scratch = new Scratch()
             use key = ECDsa.Create ECCurve.NamedCurves.nistP256
             let request = CertificateRequest("CN=127.0.0.1", key, HashAlgorithmName.SHA256)
-            use certificate = request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays -1.0, DateTimeOffset.UtcNow.AddDays 30.0)
+
+            use certificate =
+                request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays -1.0, DateTimeOffset.UtcNow.AddDays 30.0)
+
             let store, password = $"{scratch.Path}/kafka.jks", save scratch "creds" "p-secret\n"
             File.WriteAllBytes(store, certificate.Export(X509ContentType.Pkcs12, "p-secret"))
 
@@ -119,7 +142,8 @@ let tests =
                 $"KEYSTORE_FILENAME={store} KEYSTORE_CREDENTIALS={password} KEY_CREDENTIALS={password} CLIENT_AUTH=required \
                   TRUSTSTORE_FILENAME={store} TRUSTSTORE_CREDENTIALS={password} ENDPOINT_IDENTIFICATION_ALGORITHM="
 
-            use broker = startWith scratch (apache "SSL" "SSL" "SSL-INTERNAL" @ variables "KAFKA_SSL_" ssl)
+            use broker =
+                startWith scratch (apache "SSL" "SSL" "SSL-INTERNAL" @ variables "KAFKA_SSL_" ssl)
 
             let createWith (stores: string list) exitCode =
                 let lines = [
@@ -128,7 +152,11 @@ let tests =
                         $"ssl.{kind}.location={store}\nssl.{kind}.password=p-secret"
                 ]
 
-                tool broker exitCode ("topic create a --command-config " + save scratch "client" (String.concat "\n" lines))
+                tool
+                    broker
+                    exitCode
+                    ("topic create a --command-config "
+                     + save scratch "client" (String.concat "\n" lines))
 
             (createWith [ "truststore" ] 1).Error |> has [ "certificate" ]
             createWith [ "truststore"; "keystore" ] 0 |> ignore
@@ -146,12 +174,19 @@ let tests =
 
             use broker = startWith scratch (bitnami "SASL_SSL" @ variables "KAFKA_" security)
             let bytes = File.ReadAllBytes jks
-            let toPem bytes password = Tansu.Host.Network.JavaKeystore.ToPem("k", bytes, [| password |])
+
+            let toPem bytes password =
+                Tansu.Host.Network.JavaKeystore.ToPem("k", bytes, [| password |])
+
             let trusted = "BOOTSTRAP_CA", save scratch "ca.pem" (toPem bytes "jks-secret")
-            toolWith (trusted :: login broker "sasl+tls" "b" "b-secret") 0 "topic create a" |> ignore
+
+            toolWith (trusted :: login broker "sasl+tls" "b" "b-secret") 0 "topic create a"
+            |> ignore
 
             for bytes, password in [ bytes, "wrong"; bytes[..60], "jks-secret"; bytes[..300], "jks-secret" ] do
-                Expect.throwsC (fun () -> toPem bytes password |> ignore) (_.Message >> has [ "corrupt, or its password" ])
+                Expect.throwsC
+                    (fun () -> toPem bytes password |> ignore)
+                    (_.Message >> has [ "corrupt, or its password" ])
 
         testCase "a restart lengthens the stored retention, and never shortens it"
         <| fun () ->
@@ -160,7 +195,12 @@ let tests =
             for hours, expected, isKept in [ "1", "3600000", false; "-1", "-1", false; "2", "-1", true ] do
                 use broker = startWith scratch (("KAFKA_LOG_RETENTION_HOURS", hours) :: confluent)
                 tool broker 0 "topic create a --if-not-exists" |> ignore
-                Expect.isMatch (tool broker 0 "config get --topic a --all").Output $@"(?m)^retention\.ms +{expected} " hours
+
+                Expect.isMatch
+                    (tool broker 0 "config get --topic a --all").Output
+                    $@"(?m)^retention\.ms +{expected} "
+                    hours
+
                 Expect.equal (broker.Log.Contains "--broker default log.retention.ms=") isKept "the warning"
                 broker.Terminate() |> ignore
     ]

@@ -54,6 +54,7 @@ let private rejected = [
         kafka setting @ given, fst (kafka setting).Head
 
     jaas "A" "user_a=\"a-secret\"" :: twoWithSasl, "different JAAS users"
+    kafka "CONFIG=/dev/null", "has no settings"
     kafka "LISTENERS=SSL://:1", "needs a certificate"
 ]
 
@@ -61,15 +62,24 @@ let tests =
     testList "settings of other brokers" [
         testCase "by default there is one warning with the equivalents, and no effect"
         <| fun () ->
-            let ignored = KafkaImport(Map(kafka "CFG_NUM_PARTITIONS=x LOG_RETENTION_HOURS=-1 NODE_ID=1 SASL_X=a-secret"))
+            let ignored =
+                KafkaImport(Map(kafka "CFG_NUM_PARTITIONS=x LOG_RETENTION_HOURS=-1 NODE_ID=1 SASL_X=a-secret"))
+
             Expect.equal (ignored.Variables.Count, ignored.TopicDefaults.Count) (0, 0) "effects"
 
             Seq.exactlyOne ignored.Warnings
-            |> has [ "PARTITIONS (use DEFAULT_PARTITIONS)"; "log.retention.ms"; "ID (not needed)"; "X (no equivalent)" ]
+            |> has [
+                "PARTITIONS (use DEFAULT_PARTITIONS)"
+                "log.retention.ms"
+                "ID (not needed)"
+                "X (no equivalent)"
+            ]
 
         testCase "variables of Kubernetes and of clients cause no warning"
         <| fun () ->
-            let links = kafka "PORT=tcp://a:1 SSL_PORT=tcp://a:1 SASL_SERVICE_HOST=a SERVICE_PORT_SSL=1 PORT_9092_TCP_ADDR=a"
+            let links =
+                kafka "PORT=tcp://a:1 SSL_PORT=tcp://a:1 SASL_SERVICE_HOST=a SERVICE_PORT_SSL=1 PORT_9092_TCP_ADDR=a"
+
             Expect.isEmpty (KafkaImport(Map(links @ kafka "HOME=/a BOOTSTRAP_SERVERS=a:1")).Warnings) "by default"
             Expect.isEmpty (import (("STORAGE_ENGINE", "memory://") :: links)).Warnings "with the flag"
 
@@ -77,9 +87,13 @@ let tests =
         <| fun () ->
             for given, bound, advertised in
                 [
-                    apache "PLAINTEXT" "H" "I", "H=tcp://[::]:9092,I=tcp://[::]:19092", "H=tcp://localhost:9092,I=tcp://broker:19092"
+                    apache "PLAINTEXT" "H" "I",
+                    "H=tcp://[::]:9092,I=tcp://[::]:19092",
+                    "H=tcp://localhost:9092,I=tcp://broker:19092"
                     bitnami "PLAINTEXT", "PLAINTEXT=tcp://[::]:9092", $"PLAINTEXT=tcp://{Net.Dns.GetHostName()}:9092"
-                    kafka "ZOOKEEPER_CONNECT=z:1 ADVERTISED_LISTENERS=PLAINTEXT://k:1", "PLAINTEXT=tcp://[::]:1", "PLAINTEXT=tcp://k:1"
+                    kafka "ZOOKEEPER_CONNECT=z:1 ADVERTISED_LISTENERS=PLAINTEXT://k:1",
+                    "PLAINTEXT=tcp://[::]:1",
+                    "PLAINTEXT=tcp://k:1"
                     kafka "LISTENERS=plaintext://[::1]:1", "PLAINTEXT=tcp://[::1]:1", "PLAINTEXT=tcp://[::1]:1"
                 ] do
                 let found = (import given).Variables
@@ -100,12 +114,24 @@ let tests =
         testCase "Tansu's settings override Kafka's variables, which override the file, and the finest unit wins"
         <| fun () ->
             use scratch = new Scratch()
-            let text = "\uFEFFlog.retention.minutes = 2\r\n# a\r\nnum.partitions=2\r\nbroker.rack=a\r\nlog.cleanup.policy="
+
+            let text =
+                "\uFEFFlog.retention.minutes = 2\r\n# a\r\nnum.partitions=2\r\nbroker.rack=a\r\nlog.cleanup.policy="
+
             let given = kafka "NUM_PARTITIONS=3 LOG_RETENTION_HOURS=1 METRIC_REPORTERS=a"
-            let found = import ([ "KAFKA_CONFIG", save scratch "p" text; "BROKER_RACK", "b" ] @ given)
+
+            let found =
+                import ([ "KAFKA_CONFIG", save scratch "p" text; "BROKER_RACK", "b" ] @ given)
+
             Expect.sequenceEqual found.Variables (Map [ "DEFAULT_PARTITIONS", "3" ]) "variables"
-            Expect.equal (found.TopicDefaults["retention.ms"], found.TopicDefaults["cleanup.policy"]) ("120000", "") "defaults"
-            String.concat "\n" found.Warnings |> has [ "broker.rack has no effect"; "ignored: KAFKA_METRIC_REPORTERS"; "log.dirs" ]
+
+            Expect.equal
+                (found.TopicDefaults["retention.ms"], found.TopicDefaults["cleanup.policy"])
+                ("120000", "")
+                "defaults"
+
+            String.concat "\n" found.Warnings
+            |> has [ "broker.rack has no effect"; "ignored: KAFKA_METRIC_REPORTERS"; "log.dirs" ]
 
         testCase "users come from the JAAS property of each listener"
         <| fun () ->
@@ -125,10 +151,16 @@ let tests =
 
         testCase "the Rust Tansu's settings are accepted, or get a hint"
         <| fun () ->
-            let parse (line: string) = Running.parse (List.ofArray (line.Split ' '))
-            let rust = "--kafka-cluster-id a --kafka-listener-url tcp://b:1/ --kafka-advertised-listener-url tcp://c:1"
+            let parse (line: string) =
+                Running.parse (List.ofArray (line.Split ' '))
 
-            match parse $"{rust} --storage-engine memory://tansu/", parse (rust.Replace("kafka-", "") + " --storage-engine memory://") with
+            let rust =
+                "--kafka-cluster-id a --kafka-listener-url tcp://b:1/ --kafka-advertised-listener-url tcp://c:1"
+
+            match
+                parse $"{rust} --storage-engine memory://tansu/",
+                parse (rust.Replace("kafka-", "") + " --storage-engine memory://")
+            with
             | RunBroker(one, _), RunBroker(other, _) -> Expect.equal one other "options"
             | _ -> failtest "rejected"
 
