@@ -11,6 +11,8 @@ namespace Tansu.Host.Startup;
 /// <param name="flag">The flag that asks for the changes.</param>
 internal sealed class StartupChanges(BrokerCore broker, string flag)
 {
+    private static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(500);
+
     /// <summary>Submits a command and returns its reply.</summary>
     /// <exception cref="StoreRefusedException">The command was rejected, or could not be stored.</exception>
     public async Task<CatalogReply> SubmitAsync(CatalogCommand command)
@@ -18,7 +20,7 @@ internal sealed class StartupChanges(BrokerCore broker, string flag)
         CatalogReply reply;
         try
         {
-            reply = await broker.Auditor.SubmitAsAsync(broker.Auditor.Itself, command, broker.Settings.AdminTimeout);
+            reply = await RetryAsync(command);
         }
         catch (Exception failure) when (CatalogCalls.FailureOf(failure) is not null)
         {
@@ -35,4 +37,24 @@ internal sealed class StartupChanges(BrokerCore broker, string flag)
     /// <summary>Submits commands concurrently, so that they share commits.</summary>
     public Task SubmitAsync(IEnumerable<SecurityCommand> commands) =>
         SideBySide.RunAsync(commands, command => SubmitAsync(CatalogCommand.NewAlterSecurity(command, false)));
+
+    /// <summary>
+    /// Outcomes get lost when the writer changes, as it does while many brokers start. All commands are idempotent.
+    /// </summary>
+    private async Task<CatalogReply> RetryAsync(CatalogCommand command)
+    {
+        var began = broker.TimeProvider.GetTimestamp();
+        while (true)
+        {
+            try
+            {
+                return await broker.Auditor.SubmitAsAsync(broker.Auditor.Itself, command, broker.Settings.AdminTimeout);
+            }
+            catch (Exception failure) when (failure is TimeoutException or StoreUnavailableException
+                && broker.TimeProvider.GetElapsedTime(began) < StorePatience.OfStart)
+            {
+                await Task.Delay(Backoff, broker.TimeProvider);
+            }
+        }
+    }
 }

@@ -423,11 +423,19 @@ let flagsOf (command: string) =
 /// Returns the names in the parser's own table of commands, which is internal.
 let private declared () =
     let get (owner: Type) (name: string) (target: obj) =
-        let flags = Reflection.BindingFlags.NonPublic ||| Reflection.BindingFlags.Static ||| Reflection.BindingFlags.Instance
+        let flags =
+            Reflection.BindingFlags.NonPublic
+            ||| Reflection.BindingFlags.Static
+            ||| Reflection.BindingFlags.Instance
+
         owner.GetProperty(name, flags).GetValue target
 
-    let table = get (typeof<Command>.Assembly.GetType "Tansu.CommandLine.ClientCommands") "all" null
-    [ for command in (table :?> Collections.IEnumerable) -> string (get (command.GetType()) "Name" command) ]
+    let table =
+        get (typeof<Command>.Assembly.GetType "Tansu.CommandLine.ClientCommands") "all" null
+
+    [
+        for command in (table :?> Collections.IEnumerable) -> string (get (command.GetType()) "Name" command)
+    ]
 
 let private optionalArguments =
     testCase "the usage line has brackets exactly if a command runs without its arguments"
@@ -443,7 +451,9 @@ let private optionalArguments =
             ]
 
         for command in declared () do
-            let usage = Regex.Match((runIn [] (words $"{command} --help")).Result.Output, "USAGE: .*").Value
+            let usage =
+                Regex.Match((runIn [] (words $"{command} --help")).Result.Output, "USAGE: .*").Value
+
             let line = command + " --json" + defaultArg (alternatives.TryFind command) ""
             let variables = [ "STANDBY_STORE", "file:///standby"; "TANSU_CONFIG_DIR", "/nonexistent" ]
             Expect.equal (usage.Contains " <") (parseIn variables (words line)).IsRefuse usage

@@ -220,18 +220,21 @@ let private commands = [
         try
             let created = [
                 for broker in brokers do
-                    Expect.hasLength
-                        (Running.cells (tool broker 0 "topic list early1000").Output)
-                        2
-                        "ready means created"
+                    // Ten starting brokers share the CPUs.
+                    Expect.isTrue (broker.Started.Wait(patience * 4.0)) broker.Log
+
+                    let exported = (tool broker 0 "export -t early*00 --timeout-ms 2m").Output
+                    Expect.hasLength (specOf exported).TopicSpecs 10 "a ready broker has the topics"
 
                     int (Regex.Match(broker.Log, @"created (\d+) topics").Groups[1].Value)
             ]
 
-            Expect.equal (List.sum created) 1000 "each topic is created once"
+            // A broker that has to retry finds its own topics, and does not count them.
+            Expect.isLessThanOrEqual (List.sum created) 1000 "no topic is created twice"
 
             for _ in 1..2 do
-                tool brokers.Head 0 ("apply --execute " + fileOf "later") |> ignore
+                tool brokers.Head 0 ("apply --timeout-ms 2m --execute " + fileOf "later")
+                |> ignore
 
             Expect.equal (commitsWith "early", commitsWith "later") (1, 2) "commits"
         finally
