@@ -1,6 +1,7 @@
 using System.Globalization;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using static Tansu.Codec.Platform.KafkaImagePaths;
 
 namespace Tansu.Host.KafkaConfig;
 
@@ -10,9 +11,6 @@ namespace Tansu.Host.KafkaConfig;
 /// </summary>
 internal sealed class KafkaImport
 {
-    /// <summary>The file that users mount into Apache's image.</summary>
-    private const string ApacheFile = "/mnt/shared/config/server.properties";
-
     private readonly KafkaSettings _settings;
     private readonly ListenerSpec[] _listeners = [];
 
@@ -28,7 +26,7 @@ internal sealed class KafkaImport
         }
 
         var file = source != "env" ? source
-            : File.Exists(ApacheFile) ? ApacheFile
+            : File.Exists(ApacheProperties) ? ApacheProperties
             : _settings.BitnamiFile("server.properties");
         if (file is not null)
         {

@@ -1,6 +1,7 @@
 using Tansu.Client;
 using Tansu.CommandLine;
 using Tansu.Tool.Connecting;
+using static Tansu.Codec.Platform.KafkaImagePaths;
 
 namespace Tansu.Host.KafkaConfig;
 
@@ -91,7 +92,7 @@ internal sealed class KafkaSettings
 
     /// <summary>Finds a file where users mount it into Bitnami's image; null if there is none.</summary>
     public string? BitnamiFile(string name) => Array.Find(
-        [$"{Use("mounted.conf.dir")?.Value ?? "/bitnami/kafka/config"}/{name}", $"/opt/bitnami/kafka/config/{name}"],
+        [$"{Use("mounted.conf.dir")?.Value ?? BitnamiMount}/{name}", $"{BitnamiConfig}/{name}"],
         File.Exists);
 
     /// <summary>Returns a setting without counting it as applied; null if it is not set.</summary>

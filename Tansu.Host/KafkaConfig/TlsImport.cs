@@ -1,4 +1,5 @@
 using Tansu.CommandLine;
+using static Tansu.Codec.Platform.KafkaImagePaths;
 
 namespace Tansu.Host.KafkaConfig;
 
@@ -7,9 +8,6 @@ namespace Tansu.Host.KafkaConfig;
 /// <param name="listeners">The listeners with TLS; at least one.</param>
 internal sealed class TlsImport(KafkaSettings settings, ListenerSpec[] listeners)
 {
-    /// <summary>The directory of the *_FILENAME and *_CREDENTIALS files in Apache's and Confluent's images.</summary>
-    private const string Secrets = "/etc/kafka/secrets";
-
     /// <summary>Sets the TLS flags, and returns the passwords of the keystores and keys.</summary>
     public string[] Translate()
     {
