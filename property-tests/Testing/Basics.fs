@@ -111,7 +111,8 @@ let tests =
             let options = withSetting "APPLY" $"{scratch.Path}/topics.yaml"
             options.Settings["AUTO_CREATE_TOPICS"] <- "false"
             IO.File.WriteAllText(options.Settings["APPLY"], "topic: [orders]")
-            says "line 1" (failure<ArgumentException>(TansuBroker.StartAsync options))
+            let rejected = failure<ArgumentException>(TansuBroker.StartAsync options)
+            Expect.stringContains (string rejected) "line 1" "the error"
             IO.File.WriteAllText(options.Settings["APPLY"], "topics: [orders]")
 
             withBroker options (fun kafka ->
