@@ -186,6 +186,26 @@ let private commands = [
 
         Expect.equal (specOf (tool broker 0 "export").Output) (specOf "") "the cluster"
 
+    testCase "a start on S3 survives one 404 without an error code, and stops at the second"
+    <| fun () ->
+        for failures, opens in [ 1, true; 2, false ] do
+            use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+            let left = ref failures
+
+            mock.Rule <-
+                fun _ ->
+                    if Threading.Interlocked.Decrement &left.contents >= 0 then
+                        S3Mock.Refuse(404, "NotFound")
+                    else
+                        S3Mock.Serve
+
+            try
+                let opening = S3Server.openFrom (mock.Endpoint 0) (S3Server.at "test/a")
+                opening.GetAwaiter().GetResult().DisposeAsync().AsTask().Wait()
+                Expect.isTrue opens "opened"
+            with :? Tansu.Adapters.Stores.StoreRefusedException ->
+                Expect.isFalse opens "stopped"
+
     testCase "ten brokers on S3 create 1,000 topics in one commit, and the tool needs two"
     <| fun () ->
         use scratch = new Scratch()
