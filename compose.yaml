@@ -20,11 +20,13 @@ services:
   tansu-postgres:
     profiles: [postgres]
     build: .
+    configs: [topics]
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:9100:9100"]
     environment:
       LISTENER_URL: machine=tcp://[::]:9092,containers=tcp://[::]:29092
       ADVERTISED_LISTENER_URL: machine=tcp://127.0.0.1:9092,containers=tcp://tansu-postgres:29092
       WEB_CONSOLE_TOKEN: random
+      APPLY: /topics
       STORAGE_ENGINE: postgres://tansu:tansu@postgres/tansu
     depends_on:
       postgres: { condition: service_healthy }
@@ -59,11 +61,13 @@ services:
   tansu-s3:
     profiles: [s3]
     build: .
+    configs: [topics]
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:9100:9100"]
     environment:
       LISTENER_URL: machine=tcp://[::]:9092,containers=tcp://[::]:29092
       ADVERTISED_LISTENER_URL: machine=tcp://127.0.0.1:9092,containers=tcp://tansu-s3:29092
       WEB_CONSOLE_TOKEN: random
+      APPLY: /topics
       STORAGE_ENGINE: s3://tansu
       AWS_ENDPOINT_URL: http://s3:8333
       AWS_ALLOW_HTTP: "true"
@@ -71,6 +75,14 @@ services:
       AWS_SECRET_ACCESS_KEY: tansusecret
     depends_on:
       s3-bucket: { condition: service_completed_successfully }
+
+# Topics to create at startup; see docs/guides/topics-from-a-file.md. Inline content needs Compose 2.23.1 or later.
+configs:
+  topics:
+    content: |
+      topics:
+        - name: example
+          partitions: 3
 
 volumes:
   postgres:

@@ -234,6 +234,20 @@ module internal ClientCommands =
         ]
     ]
 
+    let private files = [
+        command "apply" "Create or update the topics, ACLs and quotas that a file declares. Nothing is deleted." [
+            flag "" "file" "The YAML or JSON file; /dev/stdin for standard input."
+            execute
+            flag "--dry-run" "" "Only show the plan. This is the default."
+        ]
+        command "export" "Print the topics, ACLs and quotas of any Kafka cluster as YAML for `tansu apply`." [
+            flag
+                "--topic"
+                "pattern"
+                "Export only topics that match this pattern with * and ?, and no ACLs or quotas; may be repeated."
+        ]
+    ]
+
     let private users = [
         command "user create" "Create a user for SASL authentication (SCRAM and PLAIN), or change a user's password." [
             flag "" "name" "The user."
@@ -477,7 +491,9 @@ module internal ClientCommands =
             command
                 "cost"
                 "Estimate the monthly cost of a Tansu cluster, and suggest the setting that would save the most."
-                [ flag "" "price" $"Override a list price: {GivenPrice.Allowed}." ]
+                [
+                    flag "" "price" $"Override a list price: {GivenPrice.Allowed}; may be repeated."
+                ]
             command
                 "support-bundle"
                 "Collect versions, settings, warnings and metrics from all Tansu brokers for a bug report."
@@ -546,10 +562,8 @@ module internal ClientCommands =
         let parent = flag "" "parent" "The store of the cluster that was forked."
 
         [
-            command
-                "restore"
-                "Back up or restore a whole Tansu cluster: copy it, as of a point in time, to another store."
-                [
+            for name, verb in [ "backup", "Back up"; "restore", "Restore" ] do
+                command name $"{verb} a whole Tansu cluster: copy it, as of a point in time, to another store." [
                     yield!
                         stores
                             "The target store. It must be empty, or hold an earlier copy on which no broker has run, \
@@ -594,8 +608,14 @@ module internal ClientCommands =
             "tansu group reset-offsets shop --topic orders --to-earliest --execute"
             "tansu group reset-offsets shop --all-topics --at -10m --execute"
           ]
+        | "apply"
+        | "export" -> [
+            "tansu export -b kafka:9092 > topics.yaml"
+            "tansu apply topics.yaml --execute"
+          ]
+        | "backup" -> [ "tansu backup ./tansu-data s3://bucket/backup --execute" ]
         | "restore" -> [
-            "tansu restore ./tansu-data s3://bucket/backup --execute --no-check"
+            "tansu restore s3://bucket/backup ./tansu-data --execute"
             "tansu restore s3://bucket/prod s3://bucket/before --at -10m"
           ]
         | "fork"
@@ -626,6 +646,7 @@ module internal ClientCommands =
         "profile delete"
         "erase"
         "check"
+        "backup"
         "restore"
         "fork"
         "fork release"
@@ -652,6 +673,7 @@ module internal ClientCommands =
         @ groups
         @ transactions
         @ configs
+        @ files
         @ users
         @ acls
         @ quotas

@@ -138,7 +138,7 @@ let private explained () =
 
     [
         for line in read("docs/reference/command-line.md").Split '\n' do
-            let heading = Regex.Match(line, "^### `tansu ([a-z -]+?)(?: <.*)?`")
+            let heading = Regex.Match(line, @"^### `tansu ([a-z -]+?)(?: \[?<.*)?`")
             let flag = Regex.Match(line, @"^(\| |Flags: )`--[^|]*")
 
             if heading.Success then

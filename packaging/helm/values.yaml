@@ -97,6 +97,10 @@ serviceAccount:
 # Other environment variables, such as DEFAULT_PARTITIONS: 3. See docs/reference/configuration.md.
 env: {}
 
+# Topics, ACLs and quotas to create at startup, such as topics: [{ name: orders, partitions: 6 }].
+# See docs/guides/topics-from-a-file.md. A change restarts the pods.
+apply: {}
+
 # Volumes for files that settings refer to, such as a database CA or client CA.
 extraVolumes: []
 extraVolumeMounts: []

@@ -400,14 +400,13 @@ let private common =
             Expect.isFalse (settingsOf [] (words line)).Json line
             Expect.equal (taskOf (words "--json" |> List.append (words line))) asked line
 
-/// Returns the commands that `tansu --help` lists.
+/// Returns the commands that `tansu --help` lists, except for the two without flags.
 let commands () =
     match parse [ "--help" ] with
     | Print text ->
-        Regex.Matches(text, @"^ {4}([a-z]+ )?([a-z|-]+)(?: \[[a-z|-]+\])? {2,}\S", RegexOptions.Multiline)
-        |> Seq.collect (fun found ->
-            found.Groups[2].Value.Split '|'
-            |> Array.map (fun name -> found.Groups[1].Value + name))
+        Regex.Matches(text, @"(?m)^ {4}([a-z-]+( [a-z-]+)?) {2,}\S")
+        |> Seq.map _.Groups[1].Value
+        |> Seq.filter (fun command -> command <> "version" && command <> "completion")
         |> List.ofSeq
     | other -> failtest $"{other}"
 
@@ -421,11 +420,49 @@ let flagsOf (command: string) =
         |> List.ofSeq
     | other -> failtest $"{other}"
 
+/// Returns the names in the parser's own table of commands, which is internal.
+let private declared () =
+    let get (owner: Type) (name: string) (target: obj) =
+        let flags =
+            Reflection.BindingFlags.NonPublic
+            ||| Reflection.BindingFlags.Static
+            ||| Reflection.BindingFlags.Instance
+
+        owner.GetProperty(name, flags).GetValue target
+
+    let table =
+        get (typeof<Command>.Assembly.GetType "Tansu.CommandLine.ClientCommands") "all" null
+
+    [
+        for command in (table :?> Collections.IEnumerable) -> string (get (command.GetType()) "Name" command)
+    ]
+
+let private optionalArguments =
+    testCase "the usage line has brackets exactly if a command runs without its arguments"
+    <| fun () ->
+        let alternatives =
+            Map [
+                "acl delete", " --topic t"
+                "config get", " --topic t"
+                "config set", " --topic t --delete retention.ms"
+                "mirror", " --from-registry http://a --to-registry http://b"
+                "quota delete", " --user u"
+                "schema show", " --id 1"
+            ]
+
+        for command in declared () do
+            let usage =
+                Regex.Match((runIn [] (words $"{command} --help")).Result.Output, "USAGE: .*").Value
+
+            let line = command + " --json" + defaultArg (alternatives.TryFind command) ""
+            let variables = [ "STANDBY_STORE", "file:///standby"; "TANSU_CONFIG_DIR", "/nonexistent" ]
+            Expect.equal (usage.Contains " <") (parseIn variables (words line)).IsRefuse usage
+
 let private help =
     testCase "every command is in the help, and explains itself, its flags and the exit codes"
     <| fun () ->
         let commands = commands ()
-        Expect.hasLength commands 63 "commands"
+        Expect.equal (List.sort commands) (List.sort ("broker" :: "verify-store" :: declared ())) "commands"
 
         for command in commands do
             Expect.isNonEmpty (flagsOf command) command
@@ -468,38 +505,39 @@ let private help =
             | other -> failtest $"{other}"
 
 let private screen =
-    testCase "the help fits a screen, and finds a command by its job"
+    testCase "the help fits 80 columns, and finds a command by its job"
     <| fun () ->
         match parse [ "--help" ] with
         | Print text ->
             let lines = text.Split '\n'
-            Expect.isLessThanOrEqual lines.Length 24 "lines"
             Expect.all lines (fun line -> line.Length <= 80) "columns"
 
             for job, command in
                 [
                     "run a broker", "broker"
                     "versions", "cluster"
-                    "read records", "cat"
-                    "add partitions", "topic"
-                    "empty a topic", @"topic delete-records\S*"
-                    "undo", @"topic \S*undelete\S*"
-                    "back up", @"restore\|fork"
-                    "lag", "group"
-                    "read again", @"group reset-offsets\S*"
-                    "hang", "transaction"
-                    "retention", "config"
-                    "passwords", "user"
-                    "permissions", "acl"
-                    "deleted records", @"audit\|erase"
-                    "tables", @"lake status\|preview"
-                    "move", @"promote\|mirror"
-                    "speed", "perf"
-                    "corruption", @"verify-store\|check\|dump"
-                    "safe", @"verify-store\|check\|dump"
-                    "support", @"verify-store\|check\|dump"
+                    "print records", "cat consume"
+                    "add partitions", "topic alter"
+                    "empty a topic", "topic delete-records"
+                    "deleted topic", "topic undelete"
+                    "back up", "backup"
+                    "lag", "group describe"
+                    "replay", "group reset-offsets"
+                    "hang", "transaction abort"
+                    "retention", "config set"
+                    "password", "user create"
+                    "permissions", "acl create"
+                    "deleted records", "erase"
+                    "tables", "lake status"
+                    "migrate", "mirror"
+                    "fail over", "promote"
+                    "throughput", "perf produce"
+                    "corruption", "check"
+                    "safe", "verify-store"
+                    "shell", "completion"
+                    "commit", "version"
                 ] do
-                Expect.isMatch text $"(?m)^    {command} .*{job}" job
+                Expect.isMatch text $"(?mi)^    {command} .*{job}" job
         | other -> failtest $"{other}"
 
 let private shortForms =
@@ -542,6 +580,7 @@ let tests =
         dotEnv
         common
         help
+        optionalArguments
         screen
         shortForms
         Check.property

@@ -105,6 +105,21 @@ let tests =
             wait (kafka.DisposeAsync().AsTask())
             says "TansuBroker" (failure<ObjectDisposedException>(kafka.RestartAsync()))
 
+        testCase "the setting APPLY creates the topics of a file"
+        <| fun () ->
+            use scratch = new RealBroker.Scratch()
+            let options = withSetting "APPLY" $"{scratch.Path}/topics.yaml"
+            options.Settings["AUTO_CREATE_TOPICS"] <- "false"
+            IO.File.WriteAllText(options.Settings["APPLY"], "topic: [orders]")
+            let rejected = failure<ArgumentException>(TansuBroker.StartAsync options)
+            Expect.stringContains (string rejected) "line 1" "the error"
+            IO.File.WriteAllText(options.Settings["APPLY"], "topics: [orders]")
+
+            withBroker options (fun kafka ->
+                use producer = producerOf (kafka.ClientSettings()) []
+                wait (send producer "tea")
+                Expect.equal (values kafka) [ "tea" ] "records")
+
         testCase "settings and the log reach the broker"
         <| fun () ->
             let lines = ConcurrentQueue<string>()

@@ -15,6 +15,7 @@ let tests =
         OperationForms.tests
         SavedProfiles.tests
         Histories.tests
+        KafkaVariables.tests
         testSequenced (
             testList "against brokers" [
                 Clients.tests
@@ -46,6 +47,8 @@ let tests =
                 Layer.slow ReturningTables.tests
                 Asking.tests
                 Copying.tests
+                ClusterFiles.tests
+                Layer.slow KafkaImages.tests
             ]
         )
     ]

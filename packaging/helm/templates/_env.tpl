@@ -14,6 +14,10 @@
 - name: STANDBY_STORE
   value: {{ quote . }}
 {{- end }}
+{{- if .Values.apply }}
+- name: APPLY
+  value: /apply/apply.json
+{{- end }}
 - name: LISTENER_URL
   value: "{{ include "tansu.protocol" . }}://[::]:9092{{ with .Values.service.proxyFrom }}?proxy-from={{ join "+" . }}{{ end }}"
 {{- /* An IPv6 address needs the brackets, and the broker also accepts an IPv4 address in them. */}}

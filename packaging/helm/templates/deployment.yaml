@@ -14,7 +14,9 @@ spec:
   template:
     metadata:
       labels: {{- merge (include "tansu.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
-      {{- with .Values.podAnnotations }}
+      {{- /* Brokers read the file only at startup, so a change has to replace the pods. */}}
+      {{- $checksum := ternary dict (dict "checksum/apply" (toJson .Values.apply | sha256sum)) (empty .Values.apply) }}
+      {{- with merge $checksum (.Values.podAnnotations | default dict) }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
@@ -83,8 +85,11 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
-          {{- if or .Values.tls.existingSecret .Values.extraVolumeMounts }}
+          {{- if or .Values.tls.existingSecret .Values.apply .Values.extraVolumeMounts }}
           volumeMounts:
+            {{- if .Values.apply }}
+            - { name: apply, mountPath: /apply, readOnly: true }
+            {{- end }}
             {{- if .Values.tls.existingSecret }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
@@ -92,8 +97,12 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           {{- end }}
-      {{- if or .Values.tls.existingSecret .Values.extraVolumes }}
+      {{- if or .Values.tls.existingSecret .Values.apply .Values.extraVolumes }}
       volumes:
+        {{- if .Values.apply }}
+        - name: apply
+          configMap: { name: {{ include "tansu.name" . }} }
+        {{- end }}
         {{- with .Values.tls.existingSecret }}
         - name: tls
           secret: { secretName: {{ quote . }} }

@@ -30,6 +30,16 @@ let private untilCompacted (broker: FlaggedBroker) =
     soon "a segment is written" (fun () -> broker.Metric "tansu_compaction_objects_written_total" > 0.0)
 
 let rows = [
+    brokerRow "--kafka-config" "env" [ "KAFKA_NUM_PARTITIONS", "3" ] "applies Kafka's variables"
+    <| fun broker -> Expect.equal (broker.Connect().Metadata().Topics[0].Partitions.Length) 3 "partitions"
+
+    row "--apply" "creates the topics of a file"
+    <| fun given ->
+        use scratch = new Scratch()
+        IO.File.WriteAllText($"{scratch.Path}/topics.yaml", "topics: [{ name: t, partitions: 3 }]")
+        use broker = new FlaggedBroker(given $"{scratch.Path}/topics.yaml")
+        Expect.equal (broker.Connect().Metadata().Topics[0].Partitions.Length) 3 "partitions"
+
     row "--storage-engine" "keeps records for the next broker"
     <| fun given ->
         use scratch = new Scratch()
