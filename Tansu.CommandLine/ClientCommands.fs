@@ -189,7 +189,9 @@ module internal ClientCommands =
     ]
 
     let private cluster = [
-        command "cluster" "Show a cluster's brokers, versions, stores, size, recovery window and forks." []
+        command "cluster" "Show a cluster's brokers, versions, stores, size, recovery window and forks." [
+            flag "--check" "" "Exit with code 1 if the cluster has a problem, or a broker cannot be checked."
+        ]
         command
             "cluster upgrade"
             "Raise the format level of a Tansu cluster. Older versions cannot open its store afterwards."

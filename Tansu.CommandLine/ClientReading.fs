@@ -538,6 +538,7 @@ module internal ClientReading =
     /// Makes the task of a command.
     let private task (other: string -> TypedFlags -> ClientTask) (command: string) (typed: TypedFlags) : ClientTask =
         match command with
+        | "cluster" when has "--check" typed -> CheckCluster
         | "cluster" -> ShowCluster
         | "cluster upgrade" -> UpgradeCluster(has "--dry-run" typed, has "--force" typed)
         | "cluster add-shards" ->

@@ -296,6 +296,8 @@ type MirrorTask = {
 [<NoComparison>]
 type ClientTask =
     | ShowCluster
+    /// Show the cluster, and fail if it has a problem.
+    | CheckCluster
     /// Raise the cluster's format level to the highest that its brokers have.
     | UpgradeCluster of dryRun: bool * force: bool
     /// Give the cluster this many more shards.

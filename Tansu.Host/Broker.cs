@@ -4,6 +4,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Core;
 using Tansu.Broker.Memory;
+using Tansu.Broker.Network;
 using Tansu.Broker.Operations;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
@@ -132,7 +133,7 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
         CancellationToken cancellationToken)
     {
         void Notice(string text) => log.Warning("{Notice:l}", text);
-        var trouble = new TroubleNotice(Notice, timeProvider);
+        var trouble = new TroubleNotice(text => log.Event("store.retry").Warning("{Notice:l}", text), timeProvider);
         var (url, dataUrl) = (options.Get(BrokerFlags.StorageEngine), options.Get(BrokerFlags.DataStore));
         var storeOptions = StoreOptionsOf(options, log, timeProvider);
         var (pair, isChecked, isReadOnly, beforeRollback) = attempt;
@@ -235,7 +236,8 @@ internal sealed class Broker(BrokerCore core, IStore stores, Task completion) : 
 
         void OnBack(TimeSpan away)
         {
-            log.Information("The store is available again after an outage of {Seconds:F0} s", away.TotalSeconds);
+            log.Event("store.recovered")
+                .Information("The store is available again after an outage of {Seconds:F0} s", away.TotalSeconds);
             trouble.Forget();
         }
     }

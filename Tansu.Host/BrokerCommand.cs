@@ -47,7 +47,7 @@ public static class BrokerCommand
     /// on.</returns>
     public static async Task<int> RunAsync(BrokerOptions options, string version, long startedAt)
     {
-        var log = Logging.Create(options.Get(BrokerFlags.LoggingLevel));
+        var log = Logging.Create(options.Get(BrokerFlags.LoggingLevel), options.Get(BrokerFlags.LoggingFormat));
         await using var _ = log.ConfigureAwait(false);
         using var signalled = new CancellationTokenSource();
         using var signals = new StopSignals(() => OnSignal(signalled));
@@ -62,7 +62,7 @@ public static class BrokerCommand
         }
         catch (Exception error) when (error is ListenException or StoreRefusedException or StoreUnavailableException)
         {
-            log.Fatal("{Reason:l}", error.Message);
+            log.Event("broker.failed").Fatal("{Reason:l}", error.Message);
             return 1;
         }
     }
@@ -128,7 +128,7 @@ public static class BrokerCommand
                 : null;
             metricsListener?.Serve(console, CatalogOf(broker, metricsListener, log));
             metrics.Open(broker, apis);
-            log.Information(
+            log.Event("broker.started").Information(
                 "Tansu {Version} listens on {Listener}, advertised as {Advertised}, store {Store}, cluster {ClusterId}, started in {ElapsedMs} ms",
                 version,
                 string.Join(',', bound.Select(static listener => listener.Format(listener.Address))),
@@ -142,7 +142,7 @@ public static class BrokerCommand
             var (moved, rollback) = await UntilAsync(started, signalled).ConfigureAwait(false);
             if (moved is null && rollback is null)
             {
-                log.Information("Stopping");
+                log.Event("broker.stopping").Information("Stopping");
                 metrics.Stop();
                 await StopAsync(listeners, started, log).ConfigureAwait(false);
                 return false;
@@ -159,7 +159,8 @@ public static class BrokerCommand
         {
             if (moved is not null)
             {
-                log.Information("Reopening the cluster because its store {Change:l}", moved.Change);
+                log.Event("store.moved")
+                    .Information("Reopening the cluster because its store {Change:l}", moved.Change);
                 var isSwitch = moved.Role == StoreRole.Closed;
                 var requests = isSwitch ? listeners.SuspendAsync(HeadStart) : listeners.PauseAsync(HeadStart);
                 switched = await broker.LeaveStoreAsync(moved.Role, requests).ConfigureAwait(false);
@@ -170,7 +171,8 @@ public static class BrokerCommand
             }
             else if (rollback is not null)
             {
-                log.Warning("Reloading the cluster; clients wait or retry meanwhile. {Reason:l}", rollback.Message);
+                log.Event("store.rollback")
+                    .Warning("Reloading the cluster; clients wait or retry meanwhile. {Reason:l}", rollback.Message);
                 var requests = listeners.SuspendAsync(HeadStart);
                 switched = await broker.LeaveStoreAsync(StoreRole.Open, requests).ConfigureAwait(false);
                 beforeRollback = broker.Core.Cluster.Summarize() with { NewTimeline = rollback.Timeline };
@@ -287,7 +289,7 @@ public static class BrokerCommand
         try
         {
             await stopping.WaitAsync(StopTimeout).ConfigureAwait(false);
-            log.Information("Stopped");
+            log.Event("broker.stopped").Information("Stopped");
         }
         catch (TimeoutException)
         {

@@ -114,7 +114,7 @@ internal static class BrokerWiring
     {
         ReplyBudget = broker.FetchBudget,
         SlowRequests = broker.Settings.Get(BrokerFlags.SlowRequest) is { Ticks: > 0 } slow
-            ? new SlowRequestLog(slow, new RateLimitedLog(broker.Log, broker.TimeProvider))
+            ? new SlowRequestLog(slow, new RateLimitedLog(broker.Log.Event("request.slow"), broker.TimeProvider))
             : null,
         Quotas = broker.Quotas,
         Usage = broker.Usage,

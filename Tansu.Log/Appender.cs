@@ -114,7 +114,8 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
                     return Attempt.Theirs;
                 }
 
-                var unknown = $"the store did not confirm the write of entry {number} to log {log.Name}";
+                var unknown = $"the store did not confirm the write of entry {number} to log {log.Name}"
+                    + Failures.CauseOf(outcome == AppendOutcome.Unknown ? log.AppendError : null);
                 options.Room.Failed(new StoreUnavailableException(unknown), head.Length + payload.Length);
                 options.OnTrouble?.Invoke(
                     $"{unknown}; retrying. Requests that write to this log are delayed until it succeeds");
@@ -135,8 +136,8 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
                 }
 
                 options.OnTrouble?.Invoke(
-                    $"cannot append entry {number} to log {log.Name}: {unavailable.Message}; retrying. Requests that "
-                    + "write to this log are delayed until it succeeds");
+                    $"cannot append entry {number} to log {log.Name}: {Failures.Describe(unavailable)}; retrying. "
+                    + "Requests that write to this log are delayed until it succeeds");
             }
 
             measures.AddRetry();

@@ -105,7 +105,8 @@ internal static class ClusterCommand
             ClientTask.OnTransactions transactions => new TransactionCommands(client, output).RunAsync(transactions.Item, cancellationToken),
             ClientTask.DumpThroughBroker dump => DumpCommand.AskBrokerAsync(new(client), dump.Item, output, cancellationToken),
             { IsEraseDeleted: true } => EraseCommand.RunAsync(new(client), output, cancellationToken),
-            { IsShowCluster: true } => new ClusterOverview(client, output).RunAsync(cancellationToken),
+            { IsShowCluster: true } or { IsCheckCluster: true } =>
+                new ClusterOverview(client, output).RunAsync(task.IsCheckCluster, cancellationToken),
             ClientTask.UpgradeCluster upgrade => new UpgradeCommand(client, output).RunAsync(upgrade, cancellationToken),
             ClientTask.AddShards add => new UpgradeCommand(client, output).RunAsync(add, cancellationToken),
             ClientTask.ShowTables tables =>

@@ -23,8 +23,8 @@ internal static class WebWiring
         BrokerCore broker, KafkaListeners listeners, BrokerMetrics metrics, Func<DateTime?> certificateExpiry)
     {
         var (cluster, settings, clock) = (broker.Cluster, broker.Settings, broker.TimeProvider);
-        var problems = new KnownProblems(
-            broker.Problems, cluster, settings, broker.StoreMeasures, listeners.All, certificateExpiry, clock);
+        KnownProblems.AddTo(broker.Problems, cluster, settings, listeners.All, certificateExpiry, clock);
+        var problems = new ProblemWatch(cluster, broker.Problems, broker.Log);
         var traffic = new TrafficCosts(cluster, settings, broker.Usage, broker.Bucket, broker.StoreMeasures, clock);
         var storage = new StorageCosts(
             cluster, broker.Topics, broker.Bucket?.Description ?? broker.StoreDescription, clock);
@@ -36,7 +36,7 @@ internal static class WebWiring
             settings.Get(BrokerFlags.Rack),
             () => new(clock.GetTimestamp(), broker.Produced.Bytes, broker.Fetched.Bytes, metrics.RequestCount),
             clock);
-        return (new Surveyor(cluster, local, load, storage), new Sampler(load, problems, traffic));
+        return (new Surveyor(cluster, local, load, storage, clock), new Sampler(load, problems, traffic));
     }
 
     /// <summary>Creates the console, which begins to record the counters for its charts.</summary>

@@ -88,7 +88,7 @@ internal class BrokerAccess(
 
         if (Log.IsEnabled(LogEventLevel.Information) && Refusals.MayWrite())
         {
-            Log.Information(
+            Log.Event("acl.denied").Information(
                 "{Principal} from {Address} has no ACL for {Operation} on {ResourceType} {Name}",
                 context.Connection.Principal, context.Connection.Address, operation.ToString(), type.ToString(), name ?? AclModule.ClusterName);
         }

@@ -1,4 +1,5 @@
 using Serilog;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
 
@@ -56,7 +57,7 @@ internal sealed class ClientAdvice(ILogger log, TimeProvider clock)
             }
         }
 
-        log.Warning(
+        log.Event("client.advice").Warning(
             "The {Role:l} {ClientId} ({Software:l}) at {RemoteAddress:l} {Text:l} {Cure:l}",
             role, clientId, software, context.Connection.RemoteAddress, text, cure);
     }

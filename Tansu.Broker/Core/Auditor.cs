@@ -25,7 +25,7 @@ internal sealed class Auditor(Cluster cluster, TimeSpan recordTimeout, ILogger l
         catch (TimeoutException) when (refusals.MayWrite())
         {
             // A client chooses its timeout, so the log must not be silent. The trail has the change if it was made.
-            log.Information(
+            log.Event("audit.unconfirmed").Information(
                 "Audit: {Principal:l} from {Address:l}: a change has timed out, and may have been made", actor.ActingPrincipal, actor.ActingAddress);
             throw;
         }
@@ -56,7 +56,7 @@ internal sealed class Auditor(Cluster cluster, TimeSpan recordTimeout, ILogger l
     {
         foreach (var change in changes)
         {
-            log.Information(
+            log.Event("audit.change").Information(
                 "Audit: {Principal:l} from {Address:l}: {Action:l} {Subject:l}{Details:l}",
                 actor.ActingPrincipal, actor.ActingAddress, change.Action, change.Subject, change.Details.Length > 0 ? $": {change.Details}" : "");
         }

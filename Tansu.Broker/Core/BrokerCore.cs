@@ -53,7 +53,7 @@ internal sealed class BrokerCore(
     public OperationJobs Jobs { get; } = new(timeProvider);
 
     /// <summary>The parts that add to the list of problems.</summary>
-    public ProblemSources Problems { get; } = new();
+    public ProblemSources Problems { get; } = new(log, timeProvider);
 
     /// <summary>The requests by client, user and topic.</summary>
     public BrokerUsage Usage { get; } = new(timeProvider);

@@ -1,6 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -568,7 +569,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
                 found.Shard.Reader.CountDamage();
             }
 
-            broker.Log.Warning(
+            broker.Log.Event("fetch.failed").Warning(
                 "Cannot read {Topic}-{Partition} at offset {Offset}: {Reason:l}",
                 partition.Topic?.Name,
                 partition.Key.Partition,

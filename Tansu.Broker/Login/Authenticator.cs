@@ -53,7 +53,7 @@ internal sealed class Authenticator : IDisposable
         _cluster = cluster;
         _log = log;
         _timeProvider = timeProvider;
-        _complaints = new RateLimitedLog(log, timeProvider);
+        _complaints = new RateLimitedLog(log.Event("login.failed"), timeProvider);
         _failureDelays = new FailureDelays(settings.FailureDelay, timeProvider);
         _tokenKeys = settings.Tokens is { } given ? new TokenKeySource(given.Keys, log, timeProvider, download) : null;
         _lookups = new UserLookups(() => cluster.CatalogNotOlderThanAsync(TimeSpan.Zero), timeProvider);

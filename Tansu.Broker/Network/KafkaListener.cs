@@ -36,7 +36,7 @@ public sealed class KafkaListener : IAsyncDisposable
         _acceptor = acceptor;
         _options = options;
         _log = log;
-        _complaints = new RateLimitedLog(log, options.TimeProvider);
+        _complaints = new RateLimitedLog(log.Event("connection.error"), options.TimeProvider);
         _resources = resources;
         Listener = listener;
     }

@@ -60,7 +60,7 @@ public sealed class RateLimitedLog(ILogger log, TimeProvider timeProvider)
 
         if (leftOut > 0)
         {
-            log.Warning("{LeftOut} similar messages were suppressed", leftOut);
+            log.Event("log.suppressed").Warning("{LeftOut} similar messages were suppressed", leftOut);
         }
 
         return true;

@@ -34,10 +34,11 @@ internal static class StandbyWork
         problems.Add("standby", RecordedStandby.Remedy, () => cluster.RecordedStandby.Problem);
         if (cluster.Standby is { } standby)
         {
-            problems.Add(
-                "standby",
-                "Run `tansu standby status` and check this broker's log.",
-                () => standby.IsFollowing ? ProblemOf(standby.Status) : null);
+            const string Remedy = "Run `tansu standby status` and check this broker's log.";
+            problems.Add("standby", () => standby is { IsFollowing: true, Status: var status }
+                && ProblemOf(status) is { } text
+                    ? new ProblemReport("standby", text, Remedy).CausedBy(status.Failure)
+                    : null);
         }
     }
 

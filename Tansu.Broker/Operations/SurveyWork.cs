@@ -40,14 +40,9 @@ internal sealed class SurveyWork(ISurveyor? surveyor, TopicAccess topics, Reques
     /// <summary>Asks all brokers, within the memory for responses.</summary>
     public async Task<SurveyReport> RunAsync(SurveyQuestion question)
     {
-        // An idle broker knows neither whether its store is there, nor which tables have begun to fail.
-        var isAway = question is SurveyQuestion.Problems && !await topics.CatchUpCatalogAsync();
-        var report = await Brokers.AskAsync(question, name => topics.MayDescribe(context, name), context.ClientGone);
-        if (isAway && !Array.Exists(report.Problems, static one => one.Kind == ProblemSources.StoreAway.Kind))
-        {
-            report.Problems = [ProblemSources.StoreAway, .. report.Problems];
-        }
-
+        var report = question is SurveyQuestion.Problems
+            ? await Brokers.DiagnoseAsync()
+            : await Brokers.AskAsync(question, name => topics.MayDescribe(context, name), context.ClientGone);
         if (report.SlowClients.Length > 0 && !topics.MayListClients(context))
         {
             report.SlowClients = [];

@@ -26,10 +26,19 @@ internal sealed partial class KafkaAdmin
 
     /// <summary>Finds the levels of a broker's features.</summary>
     /// <exception cref="KafkaClientException">The broker does not answer.</exception>
-    public async Task<BrokerFeatures> FeaturesAsync(int nodeId, CancellationToken cancellationToken)
+    public async Task<BrokerFeatures> FeaturesAsync(int nodeId, CancellationToken cancellationToken) =>
+        FeaturesOf(await AskOnceAsync(nodeId, VersionsRequest(), cancellationToken));
+
+    /// <summary>Finds the levels of the features of the first broker that responds.</summary>
+    /// <exception cref="KafkaClientException">No broker responds.</exception>
+    public async Task<BrokerFeatures> AnyFeaturesAsync(CancellationToken cancellationToken) =>
+        FeaturesOf(await client.AskAsync(client.AnyAsync, VersionsRequest(), static _ => null, cancellationToken));
+
+    private ApiVersionsRequest VersionsRequest() =>
+        new() { ClientSoftwareName = "tansu", ClientSoftwareVersion = client.Options.SoftwareVersion };
+
+    private static BrokerFeatures FeaturesOf(ApiVersionsResponse response)
     {
-        var request = new ApiVersionsRequest { ClientSoftwareName = "tansu", ClientSoftwareVersion = client.Options.SoftwareVersion };
-        var response = await AskOnceAsync(nodeId, request, cancellationToken);
         return new BrokerFeatures(
             Highest("metadata.version"),
             InForce(BrokerFeatures.FormatLevelName),

@@ -9,6 +9,7 @@ internal abstract record SurveyQuestion
         "problems" => new Problems(),
         "top" => new Top(survey.Words, survey.Count, survey.Order),
         "connections" => new Connections(survey.Words, survey.Count),
+        "warnings" => new Warnings(),
         "cost" => new Cost(),
         "support" => new Support(),
         "close" when survey.Words is [var id] => new Close(id),
@@ -21,6 +22,7 @@ internal abstract record SurveyQuestion
         Problems => new("problems", []),
         Top top => new("top", top.Words, top.Count, top.Order),
         Connections list => new("connections", list.Words, list.Count),
+        Warnings => new("warnings", []),
         Cost => new("cost", []),
         Support => new("support", []),
         Close close => new("close", [close.Id], 1),
@@ -40,6 +42,9 @@ internal abstract record SurveyQuestion
     /// <param name="Words">Texts that each row must contain.</param>
     /// <param name="Count">The maximum number of rows.</param>
     public sealed record Connections(string[] Words, int Count) : SurveyQuestion;
+
+    /// <summary>Lists the most recent warnings in the logs.</summary>
+    public sealed record Warnings : SurveyQuestion;
 
     /// <summary>Estimates the monthly cost.</summary>
     public sealed record Cost : SurveyQuestion;

@@ -10,6 +10,10 @@ internal sealed record SurveyReport
     /// <summary>The names of live brokers that are not linked, are too old, or have not answered in time.</summary>
     public string[] Missing { get; set; } = [];
 
+    public LostBrokerReport[] Lost { get; set; } = [];
+
+    public WarningReport[] Warnings { get; set; } = [];
+
     public ProblemReport[] Problems { get; set; } = [];
 
     /// <summary>The clients that need other settings. Only users who may list clients get them.</summary>
@@ -37,7 +41,28 @@ internal sealed record ProblemReport(string Kind, string Text, string Cure)
 {
     /// <summary>The brokers that have the problem; none for a problem of the whole cluster.</summary>
     public string[] Brokers { get; set; } = [];
+
+    /// <summary>The start of the problem, in milliseconds since 1970; null from brokers up to 0.3.0.</summary>
+    public long? SinceMs { get; set; }
+
+    /// <summary>The cause of a store failure, such as <c>throttled</c>.</summary>
+    public string? Cause { get; set; }
+
+    /// <summary>The HTTP status of the latest failed request.</summary>
+    public int? Status { get; set; }
+
+    /// <summary>The store's error code for that request.</summary>
+    public string? ErrorCode { get; set; }
+
+    /// <summary>The store's id of that request.</summary>
+    public string? RequestId { get; set; }
 }
+
+/// <summary>A broker that left without a graceful shutdown. Its state is crashed or unresponsive.</summary>
+internal sealed record LostBrokerReport(string Broker, string State, long SinceMs);
+
+/// <summary>A line of a broker's log. Its level is warning or error.</summary>
+internal sealed record WarningReport(string Broker, long TimeMs, string Level, string Text);
 
 /// <summary>A client that a slow store holds up, with the settings that help in the client's own spelling.</summary>
 internal sealed record SlowClientReport(string ClientId, string Software, string Text, string Cure);

@@ -877,6 +877,14 @@ let LoggingLevel =
         (Default "information")
         "The lowest level that is logged: verbose, debug, information, warning, error or fatal."
 
+let LoggingFormat =
+    flag
+        logging
+        "--log-format"
+        (Kind.make "text|json" Value.logFormat)
+        (Default "text")
+        "The log format. With json, each line is an object with a stable event name and fields."
+
 let SlowRequest =
     flag
         logging

@@ -134,6 +134,11 @@ type LogLevel =
     | Error = 4
     | Fatal = 5
 
+/// The format of log lines.
+type LogFormat =
+    | Text = 0
+    | Json = 1
+
 /// Whether clients with TLS show a certificate.
 type TlsClientAuth =
     /// Clients are not asked for a certificate.

@@ -220,6 +220,12 @@ module internal Value =
             Ok url
         | _ -> Error "https://host/path, http://host/path or file:///path, without a user or password"
 
+    let logFormat (text: string) : Result<LogFormat, string> =
+        match text.ToLowerInvariant() with
+        | "text" -> Ok LogFormat.Text
+        | "json" -> Ok LogFormat.Json
+        | _ -> Error "text or json"
+
     let logLevel (text: string) : Result<LogLevel, string> =
         match text.ToLowerInvariant() with
         | "verbose"

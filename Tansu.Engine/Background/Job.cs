@@ -11,6 +11,7 @@ namespace Tansu.Engine.Background;
 internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runAsync)
 {
     private volatile WakeSignal? _signal;
+    private volatile TaskCompletionSource? _backoff;
     private bool _isWoken;
     private long _runs;
     private long _failures;
@@ -48,11 +49,26 @@ internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runA
         _signal?.Wake();
     }
 
+    /// <summary>Ends the pause after a failed run, because the cause has gone. Any thread may call this.</summary>
+    public void RetryIfFailing()
+    {
+        if (IsFailing)
+        {
+            Wake();
+            _backoff?.TrySetResult();
+        }
+    }
+
     /// <summary>Lets a pause pass. Never continues on the caller's stack, which may hold a lock.</summary>
     internal async Task WaitAsync(Pause pause, TimeProvider clock, CancellationToken stopping)
     {
         var signal = _signal ??= new WakeSignal(clock);
-        if (pause.Rest > TimeSpan.Zero)
+        if (pause.Rest > TimeSpan.Zero && IsFailing)
+        {
+            _backoff = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            await _backoff.Task.WaitAsync(pause.Rest, clock, stopping).Settled();
+        }
+        else if (pause.Rest > TimeSpan.Zero)
         {
             await Task.Delay(pause.Rest, clock, stopping).Settled();
         }

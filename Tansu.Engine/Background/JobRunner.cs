@@ -52,6 +52,18 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
         }
     }
 
+    /// <summary>Retries failed jobs without waiting for their backoff.</summary>
+    public void RetryFailed()
+    {
+        Job[] jobs;
+        lock (_loops)
+        {
+            jobs = [.. _loops.Select(static one => one.Job)];
+        }
+
+        Array.ForEach(jobs, static job => job.RetryIfFailing());
+    }
+
     /// <summary>The token that is cancelled when a stage stops.</summary>
     public CancellationToken Stopping(Stage stage) => _stopping[(int)stage].Token;
 

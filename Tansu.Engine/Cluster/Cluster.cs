@@ -78,6 +78,13 @@ public sealed class Cluster : IAsyncDisposable
                 : new(store, Peers, catalog, nodes, _nodeLease, NodeLeaseTime, options.Clients, options);
         }
 
+        StoreMonitor? MonitorOf(IBlobStore? blobs, StoreMeasures? measures, bool ignoresFull) => measures is null
+            ? null
+            : new(blobs!, measures, ignoresFull, options.TimeProvider, _runner.Stopping(Stage.Lease));
+        LogStoreMonitor = MonitorOf(store.FirstBlobs, store.Measures, ignoresFull: true);
+        DataStoreMonitor = MonitorOf(store.Data, store.Data?.Measures, ignoresFull: false);
+        LostBrokers = new(
+            () => Peers!.Linked.Select(static peer => peer.Card).Append(Peers.Self), options.TimeProvider);
         Work = new WorkBudget(options.WorkBytes, options.TimeProvider);
         ProducerIds = new ProducerIdSource(
             catalog.Replica, options.ProducerIdBlockSize, options.ProducerIdExpirationMs, options.TimeProvider);
@@ -164,6 +171,15 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>Says whether this broker is unwell; null if it has no port for links.</summary>
     public BrokerHealth? Health { get; }
+
+    /// <summary>Detects failures of the log store; null if its requests are not measured.</summary>
+    public StoreMonitor? LogStoreMonitor { get; }
+
+    /// <summary>Detects failures of the data store; null without one.</summary>
+    public StoreMonitor? DataStoreMonitor { get; }
+
+    /// <summary>The brokers that have recently crashed or stopped responding.</summary>
+    public LostBrokers LostBrokers { get; }
 
     /// <summary>The live nodes, and the leaders that clients are told.</summary>
     public LiveNodes Nodes => _nodes.Live;
@@ -451,6 +467,9 @@ public sealed class Cluster : IAsyncDisposable
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     public Task<StoreUnavailableException?> FindWriteFailureAsync(TimeSpan timeout) => _roomProbe.AskAsync(timeout);
 
+    /// <inheritdoc cref="JobRunner.RetryFailed"/>
+    public void RetryFailedJobs() => _runner.RetryFailed();
+
     /// <summary>
     /// Deletes topics. The first write hides them from clients; then their shards drop them. After a crash in between,
     /// the housekeeping of any broker finishes.
@@ -640,6 +659,7 @@ public sealed class Cluster : IAsyncDisposable
                 Health?.Start(_runner, cuts);
             }
 
+            Peers.Changed += LostBrokers.OnChanged;
             Peers.Start(Self.Id, _options.Rack);
         }
     }

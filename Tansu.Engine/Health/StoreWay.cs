@@ -1,6 +1,5 @@
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
-using Tansu.Adapters.Threads;
 using Tansu.Domain.Writers;
 
 namespace Tansu.Engine.Health;
@@ -118,25 +117,6 @@ internal sealed class StoreWay(string name, StoredKeys keys, bool isWrite, Peers
         }
     }
 
-    /// <summary>Sends one request. False if the store has not answered it.</summary>
-    public async Task<bool> ProbeAsync(CancellationToken stopping)
-    {
-        var key = RandomGuid.Next();
-        try
-        {
-            await (isWrite ? keys.PutAsync(key, [0], stopping) : keys.ReadAsync(key, [], stopping));
-            _ = keys.DeleteAsync(key);
-            return true;
-        }
-        catch (Exception failure) when (failure is BlobMissingException or StoreUnavailableException
-            or StoreRefusedException or OperationCanceledException or ObjectDisposedException)
-        {
-            if (isWrite)
-            {
-                keys.Sweep();
-            }
-
-            return failure is BlobMissingException or StoreUnavailableException { IsFull: true };
-        }
-    }
+    /// <inheritdoc cref="StoredKeys.ProbeAsync"/>
+    public Task<bool> ProbeAsync(CancellationToken stopping) => keys.ProbeAsync(isWrite, stopping);
 }

@@ -1,3 +1,5 @@
+using Tansu.Adapters.Stores;
+
 namespace Tansu.Engine.Standby;
 
 /// <summary>The state of the following, as the broker that does it has last told.</summary>
@@ -12,6 +14,12 @@ public sealed record StandbyStatus(long MomentMs, long LagMs, long CopiedBytes, 
 {
     /// <summary>The time since the standby was last read and found intact, in milliseconds; null if unknown.</summary>
     public long? AgeMs { get; init; }
+
+    /// <summary>The store failure behind the problem, if any. Only the replicating broker knows it.</summary>
+    public StoreFailure? Failure { get; init; }
+
+    /// <summary>Whether this broker's last audit could not read a store.</summary>
+    public bool IsUnreadable { get; init; }
 
     /// <summary>
     /// Whether the stores have diverged, or await their first comparison. Rows of the open store's branch would stay in

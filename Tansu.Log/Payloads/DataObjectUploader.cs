@@ -64,7 +64,7 @@ internal sealed class DataObjectUploader(
                     return;
                 }
 
-                options.OnTrouble?.Invoke($"cannot upload {content.Name}: {unavailable.Message}; retrying");
+                options.OnTrouble?.Invoke($"cannot upload {content.Name}: {Failures.Describe(unavailable)}; retrying");
                 await backoff.WaitAsync(stopping);
             }
         }

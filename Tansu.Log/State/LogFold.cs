@@ -90,7 +90,7 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
 
     /// <summary>Reports a failed read that will be tried again.</summary>
     public void TellUnreadable(StoreUnavailableException failure) =>
-        _options.OnTrouble?.Invoke($"cannot read log {_log.Name}: {failure.Message}; retrying");
+        _options.OnTrouble?.Invoke($"cannot read log {_log.Name}: {Failures.Describe(failure)}; retrying");
 
     /// <summary>Loads the newest usable snapshot, if there is one, and reads the entries after it.</summary>
     /// <exception cref="StoreUnavailableException">

@@ -11,39 +11,43 @@ namespace Tansu.Tool.Admin;
 /// <summary>Runs `tansu cluster`.</summary>
 internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
 {
+    /// <summary>The time for all details during an incident, when the store or a broker may hang.</summary>
+    private static readonly TimeSpan IncidentPatience = TimeSpan.FromMilliseconds(500);
+
     private readonly KafkaAdmin _admin = new(client);
 
     /// <summary>Shows the cluster. Details that a broker does not tell this client are left out.</summary>
+    /// <param name="failsOnProblem">Whether the command fails unless the cluster is known to be healthy.</param>
+    /// <param name="cancellationToken">Cancels the command.</param>
     /// <exception cref="KafkaClientException">No broker answers.</exception>
-    public async Task RunAsync(CancellationToken cancellationToken)
+    public async Task RunAsync(bool failsOnProblem, CancellationToken cancellationToken)
     {
         var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken);
         var partitions = metadata.Topics.Values.SelectMany(topic => topic.Partitions).ToArray();
-        var brokers = new List<Row>();
-        long? bytes = 0;
-        foreach (var id in new SortedSet<int>(metadata.Nodes.Keys))
-        {
-            var row = new Row(id, metadata.Nodes[id].Text, partitions.Count(partition => partition.LeaderId == id));
-            brokers.Add(await WithDetailsAsync(row, cancellationToken));
-            bytes += brokers[^1].Bytes;
-        }
-
-        int? shards = brokers.Select(static broker => broker.Features.ShardCount).DefaultIfEmpty().Max() is > 0 and var told ? told : null;
+        var features = await _admin.AnyFeaturesAsync(cancellationToken);
+        var survey = features.FormatLevel > 0
+            ? await FindAsync(new SurveyQuestion.Problems().ToWire(), "the list of problems", cancellationToken)
+            : null;
+        Row[] brokers =
+        [
+            .. metadata.Nodes.Keys.Order().Select(id =>
+                new Row(id, metadata.Nodes[id].Text, partitions.Count(partition => partition.LeaderId == id))),
+        ];
+        var history = await ReadDetailsAsync(brokers, survey, cancellationToken);
+        var bytes = Array.TrueForAll(brokers, static broker => broker.Bytes is not null)
+            ? brokers.Sum(static broker => broker.Bytes)
+            : null;
+        BrokerFeatures[] known = [features, .. brokers.Select(static broker => broker.Features)];
+        int? shards = known.Max(static one => one.ShardCount) is > 0 and var told ? told : null;
         output.Line($"cluster {metadata.ClusterId ?? "-"}, controller {metadata.ControllerId}, topics {metadata.Topics.Count}, "
             + $"partitions {partitions.Length}, size {SizeOf(bytes) ?? "-"}{(shards is null ? "" : $", shards {shards}")}");
-        var (level, highest) = UpgradeCommand.LevelsOf([.. brokers.Select(static broker => broker.Features)]);
+        var (level, highest) = UpgradeCommand.LevelsOf(known);
         if (level > 0)
         {
             var line = level < highest ? $"; `tansu cluster upgrade` raises it to {highest}" : "";
             UpgradeCommand.WriteWithGains(output, $"format level {level}{line}", level);
         }
 
-        var survey = level > 0
-            ? await FindAsync(new SurveyQuestion.Problems().ToWire(), "the list of problems", cancellationToken)
-            : null;
-        var history = level >= HistoryRules.Level
-            ? await FindAsync(new DescribeHistory(), "the recovery window", cancellationToken)
-            : null;
         if (history is not null)
         {
             output.Line(HistoryText.Summary(history));
@@ -80,6 +84,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             json.WriteReport("problems", survey?.Problems);
             json.WriteReport("slowClients", survey?.SlowClients);
             json.WriteStrings("missingBrokers", survey?.Missing ?? []);
+            json.WriteReport("lostBrokers", survey?.Lost);
             json.WriteObjects("brokers", brokers, broker =>
             {
                 json.WriteNumber("id", broker.Id);
@@ -91,6 +96,46 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
                 json.WriteString("store", broker.Store);
             });
         });
+        if (failsOnProblem && FailureOf(survey) is { } failure)
+        {
+            output.Fail(failure);
+        }
+    }
+
+    private static string? FailureOf(SurveyReport? survey) => survey switch
+    {
+        null => "cannot list problems: --check needs Tansu 0.3.0 or later, and the Describe ACL on the cluster",
+        { Problems: [_, ..] problems } =>
+            $"the cluster has problems: {string.Join(", ", problems.Select(static one => one.Kind).Distinct())}",
+        { Missing.Length: > 0 } => SurveyText.LeftOut(survey),
+        _ => null,
+    };
+
+    /// <summary>Fills in the rows and returns the recovery window, as far as an incident allows.</summary>
+    private async Task<HistoryReport?> ReadDetailsAsync(Row[] brokers, SurveyReport? survey, CancellationToken token)
+    {
+        var mayHang = survey is not null
+            && (Array.Exists(survey.Problems, static one => one.Kind is "store" or "writes" or "data-store" or "unwell")
+                || Array.Exists(survey.Lost, lost => Array.Exists(brokers, row => $"{row.Id}" == lost.Broker)));
+        using var deadline = new CancellationTokenSource(
+            mayHang ? IncidentPatience : Timeout.InfiniteTimeSpan, client.Options.TimeProvider);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, token);
+        try
+        {
+            for (var index = 0; index < brokers.Length; index++)
+            {
+                brokers[index] = await WithDetailsAsync(brokers[index], either.Token);
+            }
+
+            return Array.Exists(brokers, static broker => broker.Features.FormatLevel >= HistoryRules.Level)
+                ? await FindAsync(new DescribeHistory(), "the recovery window", either.Token)
+                : null;
+        }
+        catch (OperationCanceledException) when (!token.IsCancellationRequested)
+        {
+            output.Notice("some details are omitted because the store or a broker is not responding");
+            return null;
+        }
     }
 
     private async Task<TReport?> FindAsync<TReport>(

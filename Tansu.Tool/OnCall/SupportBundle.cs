@@ -37,6 +37,7 @@ internal static class SupportBundle
         {
             json.WriteString("time", now);
             json.WriteStrings("missingBrokers", report.Missing);
+            json.WriteReport("lostBrokers", report.Lost);
             json.WriteReport("problems", report.Problems);
             json.WriteReport("brokers", report.Support);
         }

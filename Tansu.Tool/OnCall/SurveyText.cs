@@ -29,8 +29,15 @@ internal static class SurveyText
         foreach (var problem in report.Problems)
         {
             var place = problem.Brokers.Length > 0 ? $" on broker {ValueText.Listed(problem.Brokers)}" : "";
-            output.Line($"  {problem.Kind}{place}: {problem.Text}");
+            var since = problem.SinceMs is { } sinceMs ? $" since {HistoryText.Moment(sinceMs)}" : "";
+            var request = problem.RequestId is null ? "" : $" Request id: {problem.RequestId}";
+            output.Line($"  {problem.Kind}{place}{since}: {problem.Text}{request}");
             output.Line($"    {problem.Cure}");
+        }
+
+        foreach (var lost in report.Lost)
+        {
+            output.Line($"broker {lost.Broker}: {lost.State}, last seen {HistoryText.Moment(lost.SinceMs)}");
         }
 
         foreach (var client in report.SlowClients)

@@ -41,7 +41,10 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
     /// Returns the reason why the broker is not ready, in a few words; null if it is. A ready broker has opened the
     /// store, which answers and takes writes. It is neither unwell nor stopping.
     /// </summary>
-    public async Task<string?> ProblemAsync()
+    public Task<string?> ProblemAsync() => ProblemWithinAsync(ProbeTimeout);
+
+    /// <summary>Like <see cref="ProblemAsync"/>, with another timeout for the store.</summary>
+    public async Task<string?> ProblemWithinAsync(TimeSpan timeout)
     {
         if (_isStopping)
         {
@@ -63,8 +66,8 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         {
             // A linked broker would learn the catalog's end from the writer, which says nothing of its own store.
             await (cluster is { Peers.Linked.Count: > 0, Health: { } health }
-                ? health.ReachStoreAsync(ProbeTimeout)
-                : cluster.CatchUpCatalogAsync(ProbeTimeout));
+                ? health.ReachStoreAsync(timeout)
+                : cluster.CatchUpCatalogAsync(timeout));
         }
         catch (Exception failure) when (failure is TimeoutException or StoreRefusedException)
         {
@@ -73,7 +76,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
         try
         {
-            return await cluster.FindWriteFailureAsync(ProbeTimeout) switch
+            return await cluster.FindWriteFailureAsync(timeout) switch
             {
                 { IsFull: true } => "the store is full and is rejecting writes",
                 { } => "the store is not accepting writes",
@@ -125,7 +128,8 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
                 .Sample(opened.Broker.Cluster.Health?.Problem is null ? 0 : 1);
             WriteCache(text, opened.Broker.Cluster.Cache);
             WriteState(text, opened.Broker.Cluster.StateBudget);
-            WriteProblems(text, opened.Broker.Problems);
+            ProblemMetrics.Write(text, opened.Broker.Problems);
+            ProblemMetrics.WriteFailures(text, opened.Broker.StoreMeasures, opened.Broker.Cluster.DataStore?.Measures);
             UsageMetrics.Write(text, opened.Broker.Usage);
             UsageMetrics.WriteCreators(text, opened.Broker.Usage, opened.Broker.Cluster.StateBudget.IsLastingLarge);
             ContentMetrics.Write(text, opened.Broker.Cluster, opened.Broker.Topics);
@@ -196,16 +200,6 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
             void Part(string name, Histogram times) =>
                 text.Sample(times, PrometheusText.MicrosecondsPerSecond, ("api", handler.Name), ("part", name));
-        }
-    }
-
-    private static void WriteProblems(PrometheusText text, ProblemSources problems)
-    {
-        var current = problems.Current.ToLookup(static problem => problem.Kind);
-        text.Gauge("tansu_problems", "Problems detected by this broker, by kind; `tansu cluster` shows remedies.");
-        foreach (var kind in problems.Kinds)
-        {
-            text.Sample(current[kind].Count(), ("kind", kind));
         }
     }
 

@@ -2,36 +2,36 @@ using Tansu.Adapters.Stores;
 using Tansu.Broker.Core;
 using Tansu.Broker.Network;
 using Tansu.Broker.Settings;
+using Tansu.Client.Operations;
 using Tansu.CommandLine;
 using Tansu.Engine;
+using Tansu.Engine.Health;
 using Tansu.Engine.Lake;
 
 namespace Tansu.Web.Surveys;
 
 /// <summary>Adds the problems that every broker may have to its <see cref="ProblemSources"/>.</summary>
-internal sealed class KnownProblems
+internal static class KnownProblems
 {
     /// <summary>The kind of the problem that all brokers see alike, since the catalog has it.</summary>
     public const string OfTables = "tables";
 
     private static readonly TimeSpan Lately = TimeSpan.FromMinutes(5);
 
-    private readonly List<Func<bool>> _watches = [];
-    private readonly TimeProvider _clock;
+    /// <summary>A broker that has only paused reconnects within this time.</summary>
+    private static readonly TimeSpan ReconnectTime = TimeSpan.FromSeconds(2);
 
-    public KnownProblems(
+    public static void AddTo(
         ProblemSources problems,
         Cluster cluster,
         BrokerSettings settings,
-        StoreMeasures? measures,
         IReadOnlyList<KafkaListener> listeners,
         Func<DateTime?> certificateExpiry,
         TimeProvider clock)
     {
-        _clock = clock;
-        AddStores(cluster, settings, measures, problems);
-        AddWork(cluster, problems);
-        var hasRefused = Watch(Lately, () => listeners.Sum(static listener => listener.RefusedConnectionCount));
+        AddStores(cluster, settings, problems, clock);
+        AddWork(cluster, problems, clock);
+        var hasRefused = Watch(clock, Lately, () => listeners.Sum(static listener => listener.RefusedConnectionCount));
         problems.Add(
             "connections",
             "Find the client with `tansu connections`, or raise --max-connections or --max-connections-per-ip.",
@@ -51,47 +51,68 @@ internal sealed class KnownProblems
             .Where(id => id != cluster.Self.Id && cluster.Peers?.Linked.Any(peer => peer.Card.NodeId == id) != true),
     ];
 
-    /// <summary>Looks at the counters, so that an old rise does not seem new to the first question.</summary>
-    public void Sample() => _watches.ForEach(static watch => watch());
+    /// <summary>Describes failing reads of the log store.</summary>
+    public static ProblemReport OfReads(StoreFailure failure, DateTimeOffset since) =>
+        StoreProblems.Of("store", "Reads from the store", failure, since);
 
-    private void AddStores(Cluster cluster, BrokerSettings settings, StoreMeasures? measures, ProblemSources problems)
+    private static void AddRequests(ProblemSources problems, string kind, string requests, RequestMonitor? monitor) =>
+        problems.Add(kind, () =>
+            monitor?.Failure is { } failure ? StoreProblems.Of(kind, requests, failure, monitor.Since) : null);
+
+    private static ProblemReport? FindSpaceProblem(Cluster cluster)
     {
-        var away = ProblemSources.StoreAway;
-        problems.Add(away.Kind, away.Cure, () => measures?.Outage?.IsAway == true ? away.Text : null);
-        problems.Add(
-            "writes",
-            "See the broker log for the storage error.",
-            () => cluster.WriteFailure is { IsFull: false } ? "The store is not accepting writes." : null);
-        problems.Add(
-            "space",
-            "Add storage capacity, or delete topics or records.",
-            () => cluster.WriteFailure is { IsFull: true } ? "The store is full and is rejecting records."
-                : cluster.Disk is { IsShort: true } ? "The store's disk is nearly full."
-                : null);
+        const string Remedy = "Add storage capacity, or delete topics or records.";
+        if (cluster.WriteFailure is { IsFull: true } full)
+        {
+            return new ProblemReport("space", "The store is full and is rejecting records.", Remedy)
+                .CausedBy(StoreFailure.Of(full));
+        }
 
+        return cluster.Disk is { IsShort: true } ? new("space", "The store's disk is nearly full.", Remedy) : null;
+    }
+
+    private static ProblemReport? FindLostBrokers(Cluster cluster)
+    {
+        const string Remedy = "Check its log, machine and network, then restart it. Its clients move to other brokers.";
+        LostBroker[] lost = [.. cluster.LostBrokers.For(ReconnectTime).Where(static one => !one.IsPooled)];
+        var sentences = lost.OrderBy(static one => one.Card.NodeId)
+            .Select(static one => $"Broker {one.Card.NodeId} {(one.HasCrashed ? "has crashed" : "is unresponsive")}.");
+        return lost.Length == 0
+            ? null
+            : new("broker", string.Join(' ', sentences), Remedy) { SinceMs = lost[0].Since.ToUnixTimeMilliseconds() };
+    }
+
+    private static void AddStores(Cluster cluster, BrokerSettings settings, ProblemSources problems, TimeProvider clock)
+    {
+        var reads = cluster.LogStoreMonitor?.Reads;
+        problems.Add("store", () => reads?.Failure is { } failure ? OfReads(failure, reads.Since) : null);
+        AddRequests(problems, "writes", "Writes to the store", cluster.LogStoreMonitor?.Writes);
+        problems.Add("space", () => FindSpaceProblem(cluster));
         problems.Add(
             "lifecycle",
             BucketPolicies.ExpiryRemedy,
             () => cluster.Buckets.Select(static bucket => bucket.Expiry).OfType<string>().FirstOrDefault());
 
+        AddRequests(problems, "data-store", "Reads from the data store", cluster.DataStoreMonitor?.Reads);
+        AddRequests(problems, "data-store", "Writes to the data store", cluster.DataStoreMonitor?.Writes);
         var (data, limitBytes) = (cluster.DataStore, settings.Get(BrokerFlags.DataStoreBacklog));
         problems.Add(
             "data-store",
             "Check that the broker can reach it. Produce requests are rejected once the backlog exceeds "
             + "--data-store-backlog.",
-            () => data?.Measures.Outage?.IsAway == true ? "The data store is unavailable."
-                : data?.BacklogBytes > limitBytes / 2 ? "The data store backlog exceeds half of its limit."
-                : null);
+            () => data?.BacklogBytes > limitBytes / 2 ? "The data store backlog exceeds half of its limit." : null);
 
-        var isDamaged = Watch(TimeSpan.FromHours(1), () => cluster.Shards.Sum(static one => one.Reader.DamagedReads));
+        var isDamaged = Watch(
+            clock, TimeSpan.FromHours(1), () => cluster.Shards.Sum(static one => one.Reader.DamagedReads));
         problems.Add(
             "damage",
             "Run `tansu check` on the store.",
             () => isDamaged() ? "Reads found corrupt or missing records in the last hour." : null);
     }
 
-    private void AddWork(Cluster cluster, ProblemSources problems)
+    private static void AddWork(Cluster cluster, ProblemSources problems, TimeProvider clock)
     {
+        problems.Add("broker", () => FindLostBrokers(cluster));
         problems.Add(
             "unwell",
             "Check its machine and network, or replace it. The other brokers serve its clients.",
@@ -104,7 +125,7 @@ internal sealed class KnownProblems
                 : null);
 
         var state = cluster.StateBudget;
-        var hasRefused = Watch(Lately, () => state.RefusalCount);
+        var hasRefused = Watch(clock, Lately, () => state.RefusalCount);
         problems.Add(
             "memory",
             "Raise --memory-limit on all brokers, or delete topics and groups.",
@@ -120,7 +141,7 @@ internal sealed class KnownProblems
             OfTables,
             "Run `tansu lake status` to see the cause.",
             () => TableHealth.TopicsOf(cluster.Catalog)
-                .Count(topic => cluster.TableOf(topic, _clock.NowMs()).Problem is not null) switch
+                .Count(topic => cluster.TableOf(topic, clock.NowMs()).Problem is not null) switch
             {
                 0 => null,
                 1 => "1 table is failing or lagging.",
@@ -129,18 +150,17 @@ internal sealed class KnownProblems
     }
 
     /// <summary>Makes a function that says whether a counter has risen within a time.</summary>
-    private Func<bool> Watch(TimeSpan time, Func<long> counter)
+    private static Func<bool> Watch(TimeProvider clock, TimeSpan time, Func<long> counter)
     {
         var (gate, known, risenAt) = (new Lock(), 0L, 0L);
-        _watches.Add(() =>
+        return () =>
         {
             lock (gate)
             {
                 var count = counter();
-                (known, risenAt) = (count, count > known ? _clock.GetTimestamp() : risenAt);
-                return known > 0 && _clock.GetElapsedTime(risenAt) < time;
+                (known, risenAt) = (count, count > known ? clock.GetTimestamp() : risenAt);
+                return known > 0 && clock.GetElapsedTime(risenAt) < time;
             }
-        });
-        return _watches[^1];
+        };
     }
 }

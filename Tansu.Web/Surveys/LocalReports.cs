@@ -4,6 +4,7 @@ using Tansu.Broker.Network;
 using Tansu.Broker.Usage;
 using Tansu.Client.Operations;
 using Tansu.Log;
+using Tansu.Web.WebConsole;
 
 namespace Tansu.Web.Surveys;
 
@@ -40,6 +41,7 @@ internal sealed class LocalReports(
             },
             SurveyQuestion.Connections list => ListConnections(list, name),
             SurveyQuestion.Close close => Close(close.Id, name),
+            SurveyQuestion.Warnings => new() { Warnings = RecentWarnings.OfProcess.Report(name) },
             SurveyQuestion.Cost => traffic.Report(),
             SurveyQuestion.Support => new() { Problems = [.. problems], Support = [await support.ReportAsync(name)] },
             _ => throw new ArgumentOutOfRangeException(nameof(question)),

@@ -1,9 +1,9 @@
 namespace Tansu.Web.Surveys;
 
-/// <summary>Samples the counters that surveys report: the load every five seconds, the others every ten.</summary>
-internal sealed class Sampler(LoadMeter load, KnownProblems problems, TrafficCosts traffic)
+/// <summary>Samples the counters that surveys report: problems each second, the load every five.</summary>
+internal sealed class Sampler(LoadMeter load, ProblemWatch watch, TrafficCosts traffic)
 {
-    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
     private int _ticks;
 
@@ -12,10 +12,15 @@ internal sealed class Sampler(LoadMeter load, KnownProblems problems, TrafficCos
 
     private void Sample()
     {
-        load.Roll();
-        if (Interlocked.Increment(ref _ticks) % 2 == 0)
+        watch.Sample();
+        var seconds = Interlocked.Increment(ref _ticks);
+        if (seconds % 5 == 0)
         {
-            problems.Sample();
+            load.Roll();
+        }
+
+        if (seconds % 10 == 0)
+        {
             traffic.Roll();
         }
     }

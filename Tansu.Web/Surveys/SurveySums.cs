@@ -10,6 +10,7 @@ internal static class SurveySums
     private const int MostBusy = 200;
 
     private const int MostConnections = 1000;
+    private const int MaxWarnings = 200;
 
     /// <summary>Adds reports up, and leaves out the topics that the client may not see.</summary>
     public static SurveyReport Of(SurveyQuestion question, SurveyReport[] all, Func<string, bool> showsTopic) => new()
@@ -19,7 +20,21 @@ internal static class SurveySums
         Problems =
         [
             .. all.SelectMany(static one => one.Problems).GroupBy(static one => one.Text).Select(
-                static same => same.First() with { Brokers = InOrder(same.SelectMany(static one => one.Brokers)) }),
+                static same => same.First() with
+                {
+                    Brokers = InOrder(same.SelectMany(static one => one.Brokers)),
+                    SinceMs = same.Min(static one => one.SinceMs),
+                }),
+        ],
+        Lost =
+        [
+            .. all.SelectMany(static one => one.Lost)
+                .OrderBy(static one => one.SinceMs)
+                .ExceptBy(all.SelectMany(static one => one.Brokers), static one => one.Broker),
+        ],
+        Warnings =
+        [
+            .. all.SelectMany(static one => one.Warnings).OrderByDescending(static one => one.TimeMs).Take(MaxWarnings),
         ],
         SlowClients =
         [

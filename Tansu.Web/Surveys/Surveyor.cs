@@ -1,6 +1,7 @@
 using System.Text;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Memory;
+using Tansu.Adapters.Threads;
 using Tansu.Broker.Operations;
 using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
@@ -10,9 +11,12 @@ using Tansu.Engine.Standby;
 namespace Tansu.Web.Surveys;
 
 /// <summary>Asks all brokers over the links, and serves their questions. Safe for any thread.</summary>
-internal sealed class Surveyor(Cluster cluster, LocalReports local, LoadMeter load, StorageCosts storage) : ISurveyor
+internal sealed class Surveyor(
+    Cluster cluster, LocalReports local, LoadMeter load, StorageCosts storage, TimeProvider clock) : ISurveyor
 {
     private static readonly Service Surveys = new("survey", TimeSpan.FromSeconds(4));
+    private static readonly Service Diagnoses = Surveys with { Timeout = TimeSpan.FromSeconds(2.2) };
+    private static readonly TimeSpan StoreTimeout = TimeSpan.FromSeconds(1.5);
 
     /// <summary>Released brokers serve the load under a name of its own, and expect an empty request.</summary>
     private static readonly Service Loads = new("load", TimeSpan.FromSeconds(2));
@@ -33,7 +37,7 @@ internal sealed class Surveyor(Cluster cluster, LocalReports local, LoadMeter lo
             // The caller reads the link, on which commits wait.
             await Task.Yield();
             return Read<ClusterOperation>(request) is Survey survey && SurveyQuestion.FromWire(survey) is { } question
-                ? BytesOf(await AnswerAsync(question))
+                ? BytesOf(await AnswerAsync(question, Task.CompletedTask))
                 : throw new FormatException("unknown diagnostic query");
         });
     }
@@ -43,14 +47,25 @@ internal sealed class Surveyor(Cluster cluster, LocalReports local, LoadMeter lo
         SurveyQuestion question, Func<string, bool> showsTopic, CancellationToken token)
     {
         using var turn = question is SurveyQuestion.Top or SurveyQuestion.Connections or SurveyQuestion.Support
+            or SurveyQuestion.Warnings
             ? await HeldMemory.TakeAsync(_turn, 1, token)
             : null;
         var ofCluster = question is SurveyQuestion.Cost ? await storage.ReportAsync() : new();
-        ofCluster.Missing = [.. KnownProblems.UnlinkedNodes(cluster).Select(static id => $"{id}")];
-        var asking = AskPeersAsync<SurveyReport>(Surveys, BytesOf(question.ToWire()));
-        var own = await AnswerAsync(question);
-        var others = (await asking).Select(one => one.Report ?? new() { Missing = [NameOf(one.Broker)] });
-        return SurveySums.Of(question, [.. others, own, ofCluster], showsTopic);
+        return SurveySums.Of(question, [.. await AskAllAsync(question, Task.CompletedTask), ofCluster], showsTopic);
+    }
+
+    /// <inheritdoc/>
+    public async Task<SurveyReport> DiagnoseAsync()
+    {
+        var question = new SurveyQuestion.Problems();
+        var checking = CheckStoreAsync();
+        var report = SurveySums.Of(question, await AskAllAsync(question, checking), static _ => false);
+        if (await checking is { } problem && !Array.Exists(report.Problems, one => one.Kind == problem.Kind))
+        {
+            report.Problems = [problem, .. report.Problems];
+        }
+
+        return report;
     }
 
     /// <inheritdoc/>
@@ -69,14 +84,50 @@ internal sealed class Surveyor(Cluster cluster, LocalReports local, LoadMeter lo
 
     private static T Read<T>(ReadOnlyMemory<byte> bytes) => OperationJson.Read<T>(Encoding.UTF8.GetString(bytes.Span));
 
-    private async Task<SurveyReport> AnswerAsync(SurveyQuestion question)
+    /// <summary>An idle broker knows neither whether its store works, nor which tables have begun to fail.</summary>
+    private async Task<ProblemReport?> CheckStoreAsync()
+    {
+        if (cluster.LogStoreMonitor is not { IsFailing: false } monitor)
+        {
+            return null;
+        }
+
+        var begun = clock.GetUtcNow();
+        var checking = monitor.Reads.CheckAsync(StoreTimeout);
+        await cluster.CatchUpCatalogAsync(StoreTimeout).Settled();
+        return await checking is { } failure
+            ? KnownProblems.OfReads(failure, begun) with { Brokers = [OwnName] }
+            : null;
+    }
+
+    /// <summary>This broker reports last, so that it includes a broker that was lost during the survey.</summary>
+    private async Task<SurveyReport[]> AskAllAsync(SurveyQuestion question, Task preparing)
+    {
+        string[] unlinked = [.. KnownProblems.UnlinkedNodes(cluster).Select(static id => $"{id}")];
+        var service = question is SurveyQuestion.Problems ? Diagnoses : Surveys;
+        var asking = AskPeersAsync<SurveyReport>(service, BytesOf(question.ToWire()));
+        var own = await AnswerAsync(question, Task.WhenAll(asking, preparing));
+        var others = (await asking).Select(one => one.Report ?? new() { Missing = [NameOf(one.Broker)] });
+        return [.. others, own with { Missing = unlinked }];
+    }
+
+    private async Task<SurveyReport> AnswerAsync(SurveyQuestion question, Task preparing)
     {
         if (question is SurveyQuestion.Problems or SurveyQuestion.Support && cluster.Standby is { } standby)
         {
             await standby.RefreshAsync(Freshness.Survey);
         }
 
-        return await local.AnswerAsync(question, OwnName);
+        await preparing;
+        var report = await local.AnswerAsync(question, OwnName);
+        report.Lost =
+        [
+            .. cluster.LostBrokers.For(TimeSpan.Zero).Select(static lost => new LostBrokerReport(
+                lost.IsPooled ? $"{lost.Card.NodeId}@{lost.Card.Address}" : $"{lost.Card.NodeId}",
+                lost.HasCrashed ? "crashed" : "unresponsive",
+                lost.Since.ToUnixTimeMilliseconds())),
+        ];
+        return report;
     }
 
     private Task<Response<T>[]> AskPeersAsync<T>(Service service, ReadOnlyMemory<byte> request)

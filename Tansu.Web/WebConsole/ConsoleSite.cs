@@ -153,7 +153,7 @@ internal sealed class ConsoleSite(
                 break;
             case ("GET", "/api/warnings"):
                 access.Require(visitor, Operation.Alter);
-                RecentWarnings.OfProcess.Write(answer.Json);
+                await overview.WriteWarningsAsync(answer.Json, cancellationToken);
                 break;
             default:
                 var connection = connect(visitor.RequireUser());

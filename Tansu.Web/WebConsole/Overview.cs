@@ -20,6 +20,11 @@ internal sealed class Overview(
     /// <summary>All visitors share a check for this time, since each check asks the store.</summary>
     private static readonly TimeSpan CheckAge = TimeSpan.FromSeconds(4);
 
+    /// <summary>A check with problems is repeated sooner, so that a recovery shows quickly.</summary>
+    private static readonly TimeSpan ProblemCheckAge = TimeSpan.FromSeconds(1);
+
+    private static readonly TimeSpan StoreTimeout = TimeSpan.FromSeconds(2);
+
     private readonly Lock _lock = new();
     private Task<Health>? _check;
     private long _checkedAt;
@@ -43,6 +48,7 @@ internal sealed class Overview(
             return;
         }
 
+        json.WriteReport("lostBrokers", health.Survey.Lost);
         json.WriteString("clusterId", cluster.ClusterId);
         json.WriteFormatLevel(cluster.Catalog.Level, FormatLevel.Highest);
         var processes = await surveyor.AskLoadsAsync();
@@ -59,11 +65,21 @@ internal sealed class Overview(
         });
     }
 
+    /// <summary>Writes the recent warnings of all brokers, the newest first.</summary>
+    public async Task WriteWarningsAsync(Utf8JsonWriter json, CancellationToken cancellationToken)
+    {
+        var report = await surveyor.AskAsync(new SurveyQuestion.Warnings(), static _ => false, cancellationToken);
+        json.WriteReport("warnings", report.Warnings);
+        json.WriteStrings("missingBrokers", report.Missing);
+    }
+
     private Task<Health> RecentCheck()
     {
         lock (_lock)
         {
-            if (_check is null || (_check.IsCompleted && clock.GetElapsedTime(_checkedAt) >= CheckAge))
+            var hasProblems = _check is { IsCompletedSuccessfully: true } && _check.Result.Survey.Problems.Length > 0;
+            var maxAge = hasProblems ? ProblemCheckAge : CheckAge;
+            if (_check is null || (_check.IsCompleted && clock.GetElapsedTime(_checkedAt) >= maxAge))
             {
                 _checkedAt = clock.GetTimestamp();
                 _check = CheckAsync(_checkedAt);
@@ -73,10 +89,13 @@ internal sealed class Overview(
         }
     }
 
-    private async Task<Health> CheckAsync(long begun) => new(
-        await metrics.ProblemAsync().ConfigureAwait(ConfigureAwaitOptions.ForceYielding),
-        clock.GetElapsedTime(begun),
-        await surveyor.AskAsync(new SurveyQuestion.Problems(), static _ => false, CancellationToken.None));
+    private async Task<Health> CheckAsync(long begun)
+    {
+        // The caller holds the lock.
+        await Task.Yield();
+        var asking = surveyor.AskAsync(new SurveyQuestion.Problems(), static _ => false, CancellationToken.None);
+        return new(await metrics.ProblemWithinAsync(StoreTimeout), clock.GetElapsedTime(begun), await asking);
+    }
 
     private sealed record Health(string? Problem, TimeSpan Elapsed, SurveyReport Survey);
 }

@@ -1,7 +1,8 @@
 using System.Globalization;
-using System.Text.Json;
 using Serilog.Core;
 using Serilog.Events;
+using Tansu.Adapters.Stores;
+using Tansu.Client.Operations;
 using Tansu.Codec.Text;
 using Tansu.Tool.Terminal;
 
@@ -29,7 +30,8 @@ internal sealed class RecentWarnings : ILogEventSink
         var properties = logEvent.Properties;
         var mayQuoteStore = properties.ContainsKey("Notice") || (properties.ContainsKey("Reason") && !properties.ContainsKey("RemoteAddress"));
         var length = Math.Min(MaxLength, mayQuoteStore ? OwnWordsLength(text) : text.Length);
-        var line = new Line(logEvent.Timestamp.ToUnixTimeMilliseconds(), logEvent.Level > LogEventLevel.Warning, length < text.Length ? text[..length] + " …" : text);
+        var line = new Line(
+            logEvent.Timestamp.ToUnixTimeMilliseconds(), logEvent.Level > LogEventLevel.Warning, Cut(text, length));
         lock (_lock)
         {
             _lines.Insert(0, line);
@@ -40,21 +42,17 @@ internal sealed class RecentWarnings : ILogEventSink
         }
     }
 
-    /// <summary>Writes the lines, the newest first.</summary>
-    public void Write(Utf8JsonWriter json)
+    /// <summary>The lines under a broker's name, the newest first.</summary>
+    public WarningReport[] Report(string broker)
     {
-        Line[] lines;
         lock (_lock)
         {
-            lines = [.. _lines];
+            return
+            [
+                .. from line in _lines
+                   select new WarningReport(broker, line.TimeMs, line.IsError ? "error" : "warning", line.Text),
+            ];
         }
-
-        json.WriteObjects("warnings", lines, line =>
-        {
-            json.WriteNumber("timeMs", line.TimeMs);
-            json.WriteString("level", line.IsError ? "error" : "warning");
-            json.WriteString("text", line.Text);
-        });
     }
 
     /// <summary>The lines with their times, the newest first.</summary>
@@ -64,6 +62,16 @@ internal sealed class RecentWarnings : ILogEventSink
         {
             return [.. _lines.Select(static line => $"{HistoryText.Moment(line.TimeMs)} {line.Text}")];
         }
+    }
+
+    /// <summary>Shortens a line, but keeps the cause of a store failure.</summary>
+    private static string Cut(string text, int length)
+    {
+        var start = text.LastIndexOf(Failures.CauseStart, StringComparison.Ordinal);
+        var end = start < 0 ? 0 : text.IndexOf(']', start) + 1;
+        return end > length && end - start < MaxLength ? $"{text[..Math.Min(start, length)]} …{text[start..end]}"
+            : length < text.Length ? text[..length] + " …"
+            : text;
     }
 
     // A quotation follows a colon or a bracket. Many notices begin with the name of a log, and a colon of its own.

@@ -25,6 +25,28 @@ public sealed class StoredKeys(IBlobStore first, IBlobStore all, TimeProvider cl
     internal ValueTask ReadAsync(Guid id, byte[] key, CancellationToken cancellationToken) =>
         all.ReadAsync(NameOf(id), 0, key, cancellationToken);
 
+    /// <summary>Sends one request. False if the store has not answered it.</summary>
+    internal async Task<bool> ProbeAsync(bool isWrite, CancellationToken stopping)
+    {
+        var key = RandomGuid.Next();
+        try
+        {
+            await (isWrite ? PutAsync(key, [0], stopping) : ReadAsync(key, [], stopping));
+            _ = DeleteAsync(key);
+            return true;
+        }
+        catch (Exception failure) when (failure is BlobMissingException or StoreUnavailableException
+            or StoreRefusedException or OperationCanceledException or ObjectDisposedException)
+        {
+            if (isWrite)
+            {
+                Sweep();
+            }
+
+            return failure is BlobMissingException or StoreUnavailableException { IsFull: true };
+        }
+    }
+
     /// <summary>Deletes a key. Both sides of a link do so, since either may die. Never fails.</summary>
     internal async Task DeleteAsync(Guid id)
     {

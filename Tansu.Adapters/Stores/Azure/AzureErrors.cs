@@ -16,7 +16,11 @@ internal static class AzureErrors
     {
         var status = (int)response.StatusCode;
         var code = response.Headers.TryGetValues("x-ms-error-code", out var codes) ? codes.First() : string.Empty;
-        return new ObjectServerException(status, FaultOf(status, code), Describe(response, code, settings));
+        return new ObjectServerException(status, FaultOf(status, code), Describe(response, code, settings))
+        {
+            Code = code,
+            RequestId = response.Headers.TryGetValues("x-ms-request-id", out var ids) ? ids.First() : null,
+        };
     }
 
     private static S3Fault FaultOf(int status, string code) => (status, code) switch

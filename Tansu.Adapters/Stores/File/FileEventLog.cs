@@ -26,6 +26,8 @@ internal sealed class FileEventLog(
 
     public string Name => files.Name;
 
+    public Exception? AppendError => writer.WriteError;
+
     /// <summary>Whether the log has closed its files. Only then may they be opened again.</summary>
     public bool IsClosed { get; private set; }
 

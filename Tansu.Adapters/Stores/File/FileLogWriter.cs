@@ -87,6 +87,9 @@ internal sealed class FileLogWriter
     /// </summary>
     public bool IsInDoubt => _inDoubt;
 
+    /// <summary>The error of the latest write; null if it succeeded.</summary>
+    public IOException? WriteError { get; private set; }
+
     public AppendOutcome Append(long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload)
     {
         lock (_gate)
@@ -293,11 +296,13 @@ internal sealed class FileLogWriter
         {
             _context.Disk.Write(_active.Handle, _buffers, position);
             _context.Disk.SyncData(_active.Handle);
+            WriteError = null;
             return true;
         }
         catch (IOException error)
         {
             _inDoubt = true;
+            WriteError = error;
             if (SystemErrors.IsFull(error))
             {
                 _context.TellFull();

@@ -7,9 +7,15 @@ internal sealed class MeasuredLog(IEventLog inner, StoreMeasures measures) : IEv
 {
     public string Name => inner.Name;
 
+    public Exception? AppendError => inner.AppendError;
+
     public ValueTask<AppendOutcome> TryAppendAsync(
         long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload, CancellationToken cancellationToken) =>
-        measures.TimeAsync(StoreRequestKind.Append, head.Length + payload.Length, () => inner.TryAppendAsync(number, head, payload, cancellationToken));
+        measures.TimeAsync(
+            StoreRequestKind.Append,
+            head.Length + payload.Length,
+            () => inner.TryAppendAsync(number, head, payload, cancellationToken),
+            inner);
 
     public async ValueTask<EntryHeads> ReadHeadsAsync(long after, int maxEntries, CancellationToken cancellationToken)
     {

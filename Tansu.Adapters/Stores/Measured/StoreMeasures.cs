@@ -13,6 +13,7 @@ public sealed class StoreMeasures(TimeProvider clock)
     private static long spentOnThisThread;
 
     private readonly StoreRequestMeasures[] _kinds = [.. Enumerable.Range(0, Kinds.Length).Select(static _ => new StoreRequestMeasures())];
+    private readonly long[] _failures = new long[StoreFailure.CauseNames.Count];
 
     /// <summary>
     /// How long this thread has been inside calls to any store, in units of <see cref="Stopwatch"/>. Such calls are
@@ -22,6 +23,12 @@ public sealed class StoreMeasures(TimeProvider clock)
 
     /// <summary>Learns whether the store answers; null if nobody needs to know.</summary>
     public StoreOutage? Outage { get; init; }
+
+    /// <summary>The outcomes of reads and listings.</summary>
+    internal RequestOutcomes Reads { get; } = new();
+
+    /// <summary>The outcomes of appends and uploads.</summary>
+    internal RequestOutcomes Writes { get; } = new();
 
     /// <summary>Follow the reads and the writes of entries and objects.</summary>
     internal (IRequestWatch? Reads, IRequestWatch? Writes) Watches { get; set; }
@@ -47,31 +54,32 @@ public sealed class StoreMeasures(TimeProvider clock)
     /// <summary>Returns the measures of one kind of request.</summary>
     public StoreRequestMeasures Of(StoreRequestKind kind) => _kinds[(int)kind];
 
-    /// <summary>Measures one request.</summary>
-    internal async ValueTask<TResult> TimeAsync<TResult>(StoreRequestKind kind, long bytes, Func<ValueTask<TResult>> request)
+    /// <summary>Returns the number of requests that have failed with a cause.</summary>
+    public long FailuresOf(FailureCause cause) => Interlocked.Read(ref _failures[(int)cause]);
+
+    /// <summary>Measures one request. An append passes its log, which knows why an outcome is unknown.</summary>
+    internal async ValueTask<TResult> TimeAsync<TResult>(
+        StoreRequestKind kind, long bytes, Func<ValueTask<TResult>> request, IEventLog? log = null)
     {
-        var begun = clock.GetTimestamp();
-        WatchOf(kind)?.OnSent();
+        var begun = OnSent(kind);
         try
         {
             var result = await Begin(request).ConfigureAwait(false);
-            _kinds[(int)kind].Add(clock.GetElapsedTime(begun), bytes);
-            OnEnded?.Invoke(kind, result is AppendOutcome.Unknown ? null : clock.GetElapsedTime(begun));
             if (result is AppendOutcome.Unknown)
             {
-                Outage?.Failed(begun);
+                Count(kind, log?.AppendError is { } error ? StoreFailure.Of(error) : new(FailureCause.Other), begun);
+                OnUnavailable(kind, begun);
             }
             else
             {
-                Outage?.Succeeded();
-                WatchOf(kind)?.OnAnswered(clock.GetElapsedTime(begun), bytes);
+                OnSucceeded(kind, bytes, begun);
             }
 
             return result;
         }
-        catch (Exception failure) when (IsOfTheStore(failure))
+        catch (Exception failure)
         {
-            CountFailure(kind, failure, begun);
+            OnThrown(kind, failure, begun);
             throw;
         }
     }
@@ -79,27 +87,33 @@ public sealed class StoreMeasures(TimeProvider clock)
     /// <summary>Measures one request.</summary>
     internal async ValueTask TimeAsync(StoreRequestKind kind, long bytes, Func<ValueTask> request)
     {
-        var begun = clock.GetTimestamp();
-        WatchOf(kind)?.OnSent();
+        var begun = OnSent(kind);
         try
         {
             await Begin(request).ConfigureAwait(false);
-            _kinds[(int)kind].Add(clock.GetElapsedTime(begun), bytes);
-            OnEnded?.Invoke(kind, clock.GetElapsedTime(begun));
-            Outage?.Succeeded();
-            WatchOf(kind)?.OnAnswered(clock.GetElapsedTime(begun), bytes);
+            OnSucceeded(kind, bytes, begun);
         }
-        catch (BlobMissingException)
+        catch (Exception failure)
         {
-            WatchOf(kind)?.OnAnswered(clock.GetElapsedTime(begun), 0);
-            throw;
-        }
-        catch (Exception failure) when (IsOfTheStore(failure))
-        {
-            CountFailure(kind, failure, begun);
+            OnThrown(kind, failure, begun);
             throw;
         }
     }
+
+    /// <summary>Counts a failure to open the store as a failed read.</summary>
+    internal void CountFailedOpen(Exception failure)
+    {
+        Reads.OnSent();
+        Count(StoreRequestKind.ReadObject, StoreFailure.Of(failure), clock.GetTimestamp());
+    }
+
+    /// <summary>Failed deletions affect no client, and show as failed jobs.</summary>
+    private RequestOutcomes? OutcomesOf(StoreRequestKind kind) => kind switch
+    {
+        StoreRequestKind.Append or StoreRequestKind.PutObject or StoreRequestKind.SaveSnapshot => Writes,
+        StoreRequestKind.Trim or StoreRequestKind.DeleteObjects => null,
+        _ => Reads,
+    };
 
     private IRequestWatch? WatchOf(StoreRequestKind kind) => kind switch
     {
@@ -121,18 +135,56 @@ public sealed class StoreMeasures(TimeProvider clock)
         }
     }
 
-    private void CountFailure(StoreRequestKind kind, Exception failure, long begun)
+    private long OnSent(StoreRequestKind kind)
     {
-        _kinds[(int)kind].AddError();
+        WatchOf(kind)?.OnSent();
+        OutcomesOf(kind)?.OnSent();
+        return clock.GetTimestamp();
+    }
 
-        // A full store still answers, so there is no outage.
-        if (failure is not StoreUnavailableException { IsFull: true })
+    private void OnSucceeded(StoreRequestKind kind, long bytes, long begun)
+    {
+        var took = clock.GetElapsedTime(begun);
+        _kinds[(int)kind].Add(took, bytes);
+        OutcomesOf(kind)?.OnSucceeded(begun);
+        OnEnded?.Invoke(kind, took);
+        Outage?.Succeeded(hasRecovered: !Reads.IsFailing && !Writes.IsFailing);
+        WatchOf(kind)?.OnAnswered(took, bytes);
+    }
+
+    private void OnThrown(StoreRequestKind kind, Exception failure, long begun)
+    {
+        switch (failure)
         {
-            OnEnded?.Invoke(kind, null);
-            Outage?.Failed(begun);
+            case BlobMissingException:
+                OutcomesOf(kind)?.OnSucceeded(begun);
+                Outage?.Succeeded(hasRecovered: !Reads.IsFailing && !Writes.IsFailing);
+                WatchOf(kind)?.OnAnswered(clock.GetElapsedTime(begun), 0);
+                break;
+            case StoreUnavailableException { IsFull: true }:
+                // A full store still responds, so there is no outage.
+                Count(kind, StoreFailure.Of(failure), begun);
+                break;
+            case StoreUnavailableException or StoreRefusedException:
+                Count(kind, StoreFailure.Of(failure), begun);
+                OnUnavailable(kind, begun);
+                break;
+            default:
+                OutcomesOf(kind)?.OnFailed(begun, failure: null);
+                break;
         }
     }
 
-    /// <summary>Whether the store failed. A missing entry or object is an answer, not a failure.</summary>
-    private static bool IsOfTheStore(Exception failure) => failure is StoreUnavailableException or StoreRefusedException;
+    private void Count(StoreRequestKind kind, StoreFailure failure, long begun)
+    {
+        _kinds[(int)kind].AddError();
+        Interlocked.Increment(ref _failures[(int)failure.Cause]);
+        OutcomesOf(kind)?.OnFailed(begun, failure);
+    }
+
+    private void OnUnavailable(StoreRequestKind kind, long begun)
+    {
+        OnEnded?.Invoke(kind, null);
+        Outage?.Failed(begun);
+    }
 }

@@ -16,6 +16,7 @@ public sealed class StoreOutage(Action<TimeSpan> onEnd, TimeProvider clock)
     private readonly Lock _lock = new();
     private long _since;
     private volatile bool _isAway;
+    private volatile bool _isOngoing;
 
     /// <summary>Whether the last request has failed.</summary>
     public bool IsAway => _isAway;
@@ -28,18 +29,20 @@ public sealed class StoreOutage(Action<TimeSpan> onEnd, TimeProvider clock)
     {
         lock (_lock)
         {
-            if (!_isAway)
+            _isAway = true;
+            if (!_isOngoing)
             {
                 _since = begunAt;
-                _isAway = true;
+                _isOngoing = true;
             }
         }
     }
 
     /// <summary>Notes that a request succeeded.</summary>
-    internal void Succeeded()
+    /// <param name="hasRecovered">Whether both reads and writes succeed. Only that ends an outage.</param>
+    internal void Succeeded(bool hasRecovered)
     {
-        if (!_isAway)
+        if (!_isOngoing)
         {
             return;
         }
@@ -47,13 +50,14 @@ public sealed class StoreOutage(Action<TimeSpan> onEnd, TimeProvider clock)
         TimeSpan away;
         lock (_lock)
         {
-            if (!_isAway)
+            _isAway = false;
+            if (!_isOngoing || !hasRecovered)
             {
                 return;
             }
 
             away = clock.GetElapsedTime(_since);
-            _isAway = false;
+            _isOngoing = false;
         }
 
         if (away >= Shortest)

@@ -100,6 +100,8 @@ internal sealed class PostgresEventLog(
 
     public string Name => name;
 
+    public Exception? AppendError { get; private set; }
+
     /// <summary>Whether the log must be opened again before it can be used.</summary>
     public bool IsDisposed => Volatile.Read(ref _disposed) != 0;
 
@@ -179,6 +181,7 @@ internal sealed class PostgresEventLog(
             var translated = connections.Translate($"Appending entry {number} to log {name}", error, cancellationToken);
             if (isSent && !PostgresErrors.SaysNotCommitted(error))
             {
+                AppendError = translated;
                 return AppendOutcome.Unknown;
             }
 

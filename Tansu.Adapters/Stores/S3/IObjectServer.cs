@@ -63,6 +63,12 @@ internal sealed class ObjectServerException(int status, S3Fault fault, string ad
     public int Status => status;
 
     public S3Fault Fault => fault;
+
+    /// <summary>The server's error code, if any.</summary>
+    public string? Code { get; init; }
+
+    /// <summary>The server's id of the request, if any.</summary>
+    public string? RequestId { get; init; }
 }
 
 /// <summary>The location of a store's objects, from its URL and the environment.</summary>

@@ -46,6 +46,8 @@ internal sealed class S3EventLog : IEventLog
 
     public string Name { get; }
 
+    public Exception? AppendError { get; private set; }
+
     public bool IsDisposed => _disposal.IsCancellationRequested;
 
     /// <summary>Declares that the log's name was never used, so that no lookups are necessary.</summary>
@@ -82,6 +84,7 @@ internal sealed class S3EventLog : IEventLog
             var asked = _protection.Now;
             var put = await _client.CreateAsync(_keys.Entry(number), content, !_isScratch, cancellationToken)
                 .ConfigureAwait(false);
+            AppendError = put.Error;
             if (put.IsDone)
             {
                 return await ConfirmAsync(number, content.First, asked, cancellationToken).ConfigureAwait(false);
@@ -290,6 +293,7 @@ internal sealed class S3EventLog : IEventLog
             }
             catch (Exception failure) when (failure is StoreUnavailableException or OperationCanceledException)
             {
+                AppendError = failure;
                 return AppendOutcome.Unknown;
             }
         }

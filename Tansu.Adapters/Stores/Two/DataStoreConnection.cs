@@ -24,7 +24,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     public string Description => _store?.Description ?? Attached?.Place ?? "(not opened)";
 
     /// <summary>The requests for objects so far.</summary>
-    public StoreMeasures Measures { get; } = new(timeProvider) { Outage = new(static _ => { }, timeProvider) };
+    public StoreMeasures Measures { get; } = new(timeProvider);
 
     /// <summary>The requests that an object store charges for; null for another store, and before it is open.</summary>
     public S3Requests? Requests => (_store as S3Store)?.Requests;
@@ -109,7 +109,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
         {
             if (_connecting is null or { IsFaulted: true })
             {
-                _connecting = OpenCheckedAsync(_closing.Token);
+                _connecting = OpenMeasuredAsync(_closing.Token);
             }
 
             return _connecting.WaitAsync(cancellationToken);
@@ -124,6 +124,19 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     internal async Task AdoptAsync(CancellationToken cancellationToken) =>
         await (_store ??= await openAsync(cancellationToken)).GetOrCreateClusterAsync(
             new DataStoreLabel(Attached!.Value.Id, _owner!).Encode(), cancellationToken);
+
+    private async Task<IBlobStore> OpenMeasuredAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            return new MeasuredBlobs(await OpenCheckedAsync(cancellationToken), Measures);
+        }
+        catch (Exception failure) when (failure is StoreUnavailableException or StoreRefusedException)
+        {
+            Measures.CountFailedOpen(failure);
+            throw;
+        }
+    }
 
     private async Task<IBlobStore> OpenCheckedAsync(CancellationToken cancellationToken)
     {
@@ -152,7 +165,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
 
         Attached ??= (label!.Id, store.Description);
         _ = WatchAsync(store);
-        return new MeasuredBlobs(store.Blobs, Measures);
+        return store.Blobs;
     }
 
     private async Task WatchAsync(IStore store)

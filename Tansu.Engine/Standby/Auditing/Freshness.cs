@@ -11,7 +11,7 @@ public sealed record Freshness(TimeSpan OfEnds, TimeSpan OfInventory, TimeSpan W
 
     /// <summary>For <c>tansu cluster</c> and the console, which polls.</summary>
     public static Freshness Survey { get; } =
-        new(TimeSpan.FromSeconds(2), TimeSpan.FromSeconds(30), TimeSpan.FromSeconds(2));
+        new(TimeSpan.FromSeconds(2), TimeSpan.FromSeconds(30), TimeSpan.FromSeconds(1.5));
 
     /// <summary>For metrics, which are scraped even while the cluster is idle.</summary>
     public static Freshness Scrape { get; } =

@@ -16,6 +16,8 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
 
     private volatile string _problem = "";
     private volatile string _auditProblem = "";
+    private volatile StoreFailure? _roundFailure;
+    private volatile StoreFailure? _auditFailure;
     private volatile bool _isProbing;
     private long _intactAtMs;
     private volatile bool _isCurrent;
@@ -45,9 +47,16 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
         }
 
         var problem = _problem.Length > 0 ? _problem : observed;
+        var failure = _problem.Length > 0 ? _roundFailure
+            : _auditProblem == Unreadable ? _auditFailure
+            : observed == Unreadable ? StoreFailure.Timeout
+            : null;
+        problem += failure is null ? "" : $" Cause: {failure.Summary}.";
         return new(momentMs, Math.Max(0, nowMs - currentAtMs), Volatile.Read(ref _copiedBytes), isCopying, problem)
         {
             AgeMs = intactAtMs > 0 ? Math.Max(0, nowMs - intactAtMs) : null,
+            Failure = failure,
+            IsUnreadable = _auditProblem == Unreadable,
             PausesTables = _hasDiverged || _roundsToCompare > 0,
         };
     }
@@ -88,6 +97,7 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
             options.OnNotice?.Invoke($"the standby {standby} failed its check: {cause}");
         }
 
+        _auditFailure = StoreFailureOf(failure);
         _auditProblem = problem;
     }
 
@@ -140,13 +150,18 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
             : failure is StoreRefusedException refused
                 && (refused.IsDamage || refused.LogEnd is not null || refused.InnerException is EntryMissingException)
                 ? "A store is corrupt or incomplete. Run `tansu check` on both, and repair the affected one."
-            : "A storage request failed. See the log of the replicating broker for the cause.";
+            : "A storage request failed. See the log of the replicating broker for details.";
         if (problem != _problem)
         {
             var cause = isGone || failure is RestoreException ? problem : Failures.Describe(failure);
             options.OnNotice?.Invoke($"the standby {standby} is falling behind: {cause}");
         }
 
+        _roundFailure = StoreFailureOf(failure);
         _problem = problem;
     }
+
+    private static StoreFailure? StoreFailureOf(Exception? error) =>
+        error is StoreUnavailableException or StoreRefusedException or TimeoutException
+        && StoreFailure.Of(error) is { Cause: not FailureCause.Other } failure ? failure : null;
 }

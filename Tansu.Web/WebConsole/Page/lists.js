@@ -48,9 +48,16 @@ export const transactions = listPage('Transactions', null, listOf('transactions'
     '#Epoch': row => row.producerEpoch,
 });
 
-const WARNINGS = "This broker's last 100 warnings. For lines that end in …, see the broker log for the full text.";
+const WARNINGS = "The last 200 warnings of all brokers. Where a line contains …, the broker's log has the full text.";
 
-export const warnings = listPage('Warnings', WARNINGS, listOf('warnings'), 'No warnings since startup.', {
+async function loadWarnings() {
+    const answer = await get('warnings');
+    const text = 'This broker did not respond or runs an older version, so its warnings are not included.';
+    return [...answer.missingBrokers.map(broker => ({ timeMs: Date.now(), broker, text })), ...answer.warnings];
+}
+
+export const warnings = listPage('Warnings', WARNINGS, loadWarnings, 'No warnings since startup.', {
     '#Time': [line => line.timeMs, time],
+    Broker: line => line.broker,
     Text: line => [line.level === 'error' && badge('error', '.bad'), ' ', line.text],
 });

@@ -2,14 +2,17 @@
 import { get } from './api.js';
 import { chart } from './charts.js';
 import { badge, card, copyButton, element, note, title } from './elements.js';
-import { bytes, clock, command, counted, duration, number, sentence } from './format.js';
+import { bytes, clock, command, counted, duration, number, sentence, time } from './format.js';
 import { table } from './tables.js';
 
 // The pages that say more about a kind of problem. All others lead to the warnings.
 const DETAILS = { tables: 'tables', connections: 'connections' };
 
+const affectsWrites = ({ kind, cause }) => kind === 'store' || kind === 'writes' || (kind === 'space' && cause);
+
 function health({ problem, problems, storeMicroseconds, answeringBrokers, silentBrokers, history: { timeMs, commits } }) {
     if (problem) return element('p.banner.bad', `No writes since ${clock(timeMs[commits.indexOf(commits.at(-1))])}: ${problem}.`);
+    if (problems.some(affectsWrites)) return element('p.banner.bad', problems.find(affectsWrites).text);
     if (problems.length > 0) return element('p.banner.bad', `Accepting writes, but ${counted(problems.length, 'problem')} detected.`);
     const well = `Accepting writes; storage latency is ${duration(storeMicroseconds / 1000)}.`;
     return silentBrokers > 0
@@ -20,8 +23,15 @@ function health({ problem, problems, storeMicroseconds, answeringBrokers, silent
 const withCode = text => text.split(/(`[^`]*`|--[a-z-]+)/)
     .map((part, index) => (index % 2 ? element('code.whole', part.replaceAll('`', '')) : part));
 
+const lostList = ({ lostBrokers }) => lostBrokers?.length > 0
+    && note(lostBrokers.map(one => `Broker ${one.broker}: ${one.state}, last seen ${clock(one.sinceMs)}.`).join(' '));
+
 const problemList = ({ problems }) => problems.length > 0 && card('Problems', table(problems, '', {
-    Problem: one => element('a', { href: `#${DETAILS[one.kind] ?? 'warnings'}` }, one.text),
+    Problem: one => [
+        element('a', { href: `#${DETAILS[one.kind] ?? 'warnings'}` }, one.text),
+        one.requestId && element('div.muted', `Request id: ${one.requestId}`),
+    ],
+    Since: one => (one.sinceMs ? time(one.sinceMs) : '–'),
     Remedy: one => withCode(one.cure),
     'Reported by': one => one.brokers.join(', ') || '–',
 }));
@@ -91,6 +101,7 @@ export const overview = ({ session, live }) => [
         const answer = await get('overview');
         return [
             health(answer),
+            lostList(answer),
             problemList(answer),
             chartScope(answer),
             element('div.pair', charts(answer.history)),

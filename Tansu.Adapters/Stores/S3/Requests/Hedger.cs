@@ -85,7 +85,10 @@ internal sealed class Hedger(TimeProvider clock, S3Requests requests)
         return IsCertain(budget, taken, sent)
             ? await ((Task<T>)taken).ConfigureAwait(false)
             : throw new ObjectServerException(
-                0, S3Fault.Unsure, "the store confirmed neither the original request nor the hedged request.");
+                0,
+                S3Fault.Unsure,
+                "the store confirmed neither the original request nor the hedged request.",
+                new TimeoutException());
     }
 
     /// <summary>Sends a request and its twins, and returns them in the order in which they have ended.</summary>

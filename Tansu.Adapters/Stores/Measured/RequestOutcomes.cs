@@ -1,0 +1,69 @@
+namespace Tansu.Adapters.Stores;
+
+/// <summary>The outcomes of a store's reads or writes since the previous sample.</summary>
+/// <param name="Succeeded">The number of successful requests.</param>
+/// <param name="Failed">The number of failed requests.</param>
+/// <param name="IsFailing">Whether the most recent outcome, however old, is a failure.</param>
+/// <param name="IsWaiting">Whether a request was sent after the last success, and any is still in flight.</param>
+internal readonly record struct OutcomeSample(long Succeeded, long Failed, bool IsFailing, bool IsWaiting);
+
+/// <summary>Collects the outcomes of a store's reads, or of its writes. Thread-safe.</summary>
+internal sealed class RequestOutcomes
+{
+    private readonly Lock _lock = new();
+    private OutcomeSample _sample;
+    private int _inFlight;
+    private long _newestSuccessSentAt = long.MinValue;
+
+    /// <summary>The most recent failure; null if there has been none.</summary>
+    public StoreFailure? LastFailure { get; private set; }
+
+    /// <summary>Whether the most recent outcome is a failure.</summary>
+    public bool IsFailing => _sample.IsFailing;
+
+    public void OnSent()
+    {
+        lock (_lock)
+        {
+            _inFlight++;
+            _sample = _sample with { IsWaiting = true };
+        }
+    }
+
+    public void OnSucceeded(long sentAt)
+    {
+        lock (_lock)
+        {
+            _inFlight--;
+            _newestSuccessSentAt = Math.Max(_newestSuccessSentAt, sentAt);
+            _sample = new(_sample.Succeeded + 1, _sample.Failed, IsFailing: false, IsWaiting: false);
+        }
+    }
+
+    /// <summary>Records a failure. A null failure is a request that its caller has abandoned.</summary>
+    public void OnFailed(long sentAt, StoreFailure? failure)
+    {
+        lock (_lock)
+        {
+            _sample = _sample with { IsWaiting = --_inFlight > 0 && _sample.IsWaiting };
+
+            // Requests that hung during an outage still time out after the store has recovered.
+            if (failure is not null && (failure.Cause != FailureCause.Timeout || sentAt >= _newestSuccessSentAt))
+            {
+                LastFailure = failure;
+                _sample = _sample with { Failed = _sample.Failed + 1, IsFailing = true };
+            }
+        }
+    }
+
+    /// <summary>Returns the outcomes since the previous call.</summary>
+    public OutcomeSample TakeSample()
+    {
+        lock (_lock)
+        {
+            var sample = _sample;
+            _sample = sample with { Succeeded = 0, Failed = 0 };
+            return sample;
+        }
+    }
+}

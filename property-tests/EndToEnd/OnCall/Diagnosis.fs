@@ -1,0 +1,166 @@
+/// The parts behind the incident drills, and the pages that describe them.
+module Tansu.PropertyTests.EndToEnd.Diagnosis
+
+open System
+open System.IO
+open System.Net.Http
+open System.Net.Sockets
+open System.Text.RegularExpressions
+open Expecto
+open Npgsql
+open Serilog
+open Serilog.Core
+open Tansu.Adapters.Links
+open Tansu.Adapters.Stores
+open Tansu.Domain.Writers
+open Tansu.Engine.Health
+open Tansu.PropertyTests
+open Tansu.PropertyTests.CommandLine.Running
+
+/// Plays one sample per letter. Returns `!` for each reported second, and `p` for each probe.
+let private play (samples: string) =
+    let apply incident letter =
+        match letter with
+        | '.' -> Incident.after 0L 0L false false incident // idle
+        | 'o' -> Incident.after 1L 0L false true incident // a success, and the next request
+        | 'w' -> Incident.after 0L 0L false true incident // waiting
+        | 'x' -> Incident.after 0L 1L true false incident // a failure
+        | '_' -> Incident.after 0L 0L true false incident // idle after a failure
+        | 'T' -> Incident.after 20L 5L false true incident // a fifth fails
+        | _ -> Incident.after 1000L 2L false true incident // the usual errors of a busy bucket
+
+    let states = samples |> Seq.scan apply Unchecked.defaultof<Incident> |> Seq.tail
+
+    let show mark isSo =
+        String [| for state in states -> if isSo state then mark else '-' |]
+
+    show '!' _.IsReported, show 'p' _.IsProbeDue
+
+let private incidents =
+    testList "store requests" [
+        for name, samples, reported, probes in
+            [
+                "an idle or slow store is not probed", "..wo.wwo..", "----------", "----------"
+                "a single failure is probed and forgotten", "xo....", "------", "p-----"
+                "an outage clears without clients", "xx_x_o...", "-!!!!!!--", "p-p-p----"
+                "a hang is reported before its timeout", "wwwwwo...", "----!!!--", "--p-p----"
+                "partial throttling does not flap", "TTToTooo", "--!!!!!-", "--------"
+                "rare errors are no problem", "bbbbbbbb", "--------", "--------"
+            ] do
+            testCase name (fun () -> Expect.equal (play samples) (reported, probes) samples)
+    ]
+
+let private causes () =
+    let postgres (state: string) =
+        PostgresErrors.WhileRunning("Reading", PostgresException("user anna", "ERROR", "ERROR", state))
+
+    let connecting (inner: exn) =
+        PostgresErrors.WhileRunning("Reading", NpgsqlException("failed", inner))
+
+    let file (error: exn) = FileErrors.Translate("Writing", error)
+
+    let azure (status: int) (code: string) : exn =
+        use response = new HttpResponseMessage(enum status)
+        response.Headers.Add("x-ms-error-code", code)
+        response.Headers.Add("x-ms-request-id", "a-1")
+        let variable name = if name = "AZURE_STORAGE_KEY" then "a2V5" else null
+        AzureErrors.Of(response, AzureSettings.Parse("account/container", Func<_, _> variable))
+
+    for error, expected in
+        [
+            azure 503 "ServerBusy", "throttled, HTTP 503 ServerBusy, request id a-1"
+            azure 403 "AuthenticationFailed", "denied, HTTP 403 AuthenticationFailed, request id a-1"
+            azure 500 "OperationTimedOut", "timeout, HTTP 500 OperationTimedOut, request id a-1"
+            azure 502 "a proxy's text", "server-error, HTTP 502, request id a-1"
+            postgres "53300", "throttled, 53300"
+            postgres "28P01", "denied, 28P01"
+            postgres "53100", "full, 53100"
+            postgres "57P03", "unreachable, 57P03"
+            connecting (SocketException(int SocketError.HostNotFound)), "dns, HostNotFound"
+            connecting (SocketException(int SocketError.ConnectionRefused)), "unreachable, ConnectionRefused"
+            connecting (Security.Authentication.AuthenticationException()), "tls"
+            connecting (TimeoutException()), "timeout"
+            file (UnauthorizedAccessException("", IOException())), "denied"
+            file (IOException("ENOSPC", 28)), "full"
+            file (IOException("EROFS", 30)), "denied"
+            file (IOException("EIO", 5)), "server-error"
+        ] do
+        Expect.equal (Failures.CauseOf error) $" [cause: {expected}]" error.Message
+
+let private lostBrokers () =
+    let time = ManualTime()
+    let card node address = PeerCard(Guid.NewGuid(), address, node, null)
+    let self = card 1 "a"
+    let lost = LostBrokers(Func<_>(fun () -> Seq.singleton self), time)
+
+    let listed () = [ for one in lost.For TimeSpan.Zero -> one.Card.Address, one.IsPooled ]
+
+    lost.OnChanged(card 1 "suspended", PeerChange.Silent)
+    lost.OnChanged(card 2 "hung", PeerChange.Silent)
+    lost.OnChanged(card 3 "stopped", PeerChange.Gone)
+    Expect.equal (listed ()) [ "suspended", true; "hung", false ] "only a broker with its own address is a problem"
+    lost.OnChanged(card 2 "replacement", PeerChange.Linked)
+    Expect.equal (listed ()) [ "suspended", true ] "after a replacement"
+    time.Advance(TimeSpan.FromMinutes 6.0)
+    Expect.isEmpty (listed ()) "after five minutes"
+
+let private jsonLine () =
+    use output = new StringWriter()
+
+    let sink = {
+        new ILogEventSink with
+            member _.Emit line = Tansu.Host.JsonLogFormatter().Format(line, output)
+    }
+
+    use log = LoggerConfiguration().WriteTo.Sink(sink).CreateLogger()
+    let forged = "\"}\n\u001b[2J\u202e"
+    log.Error(IOException(string (char 0xD800)), "{ClientId:l} at {Level}", forged, 4)
+    Expect.isMatch (string output) @"\A[ -~]+\n\z" "one line of ASCII"
+    let line = json (string output)
+
+    Expect.equal
+        (text "level" line, text "event" line, text "fields.clientId" line, number "fields.level" line)
+        ("error", "other", forged, 4L)
+        "the fields"
+
+let private read (path: string) =
+    File.ReadAllText(Path.Combine(Machine.repository, path))
+
+let private captures (pattern: string) (content: string) = [
+    for found in Regex.Matches(content, pattern) -> found.Groups[1].Value
+]
+
+let private alertLinks () =
+    let sections =
+        Regex.Split(read "docs/operations/runbook.md", "\n#+ ")
+        |> Array.map (fun section ->
+            Regex.Replace(section.Split('\n').[0].ToLowerInvariant(), @"[^\w -]", "").Replace(' ', '-'), section)
+        |> Map
+
+    let rules = (read "docs/alerts.yml").Split("- alert: ")[1..]
+    Expect.isNonEmpty rules "the rules"
+
+    for rule in rules do
+        match captures @"runbook_url: docs/operations/runbook\.md#(\S+)" rule |> List.map sections.TryFind with
+        | [ Some section ] -> Expect.stringContains section (rule.Split('\n')[0]) "the section names its alert"
+        | _ -> failtest $"no link to a section of the runbook: {rule}"
+
+let private eventNames () =
+    let used = [
+        for project in [ "Broker"; "Host"; "Web" ] do
+            for file in Directory.GetFiles($"{Machine.repository}/Tansu.{project}", "*.cs", SearchOption.AllDirectories) do
+                yield! captures @"\.Event\(""([^""]+)""\)" (read file)
+    ]
+
+    let documented = captures @"(?m)^\| `(\w+\.\w+)`" (read "docs/reference/log-events.md")
+    Expect.equal (set used) (set documented) "the names"
+
+let tests =
+    testList "diagnosis" [
+        incidents
+        testCase "errors of Azure, PostgreSQL and directories have typed causes" causes
+        testCase "a lost broker is listed until it is replaced, or for five minutes" lostBrokers
+        testCase "a client's text cannot forge a JSON log line" jsonLine
+        testCase "every alert rule links to its section of the runbook" alertLinks
+        testCase "the reference lists exactly the log events that the broker writes" eventNames
+    ]
