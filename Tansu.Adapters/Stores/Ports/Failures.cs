@@ -1,7 +1,7 @@
 namespace Tansu.Adapters.Stores;
 
 /// <summary>Describes failures of background work, which reports them and goes on.</summary>
-internal static class Failures
+public static class Failures
 {
     /// <summary>Begins the part of a log line that is safe to show where the store's own text is redacted.</summary>
     public const string CauseStart = " [cause: ";
