@@ -1,39 +1,69 @@
 # Alert rules for Prometheus. docs/operations/monitoring.md explains the metrics.
+# Each runbook_url is relative to the repository: prefix it with the address at which your team reads the docs.
 groups:
   - name: tansu
     rules:
       - alert: TansuDown
         expr: up{job="tansu"} == 0
         for: 1m
+        annotations:
+          summary: "Broker {{ $labels.instance }} is not responding to scrapes"
+          runbook_url: docs/operations/runbook.md#diagnose-a-lost-broker
       - alert: TansuProblem
         expr: max by (job, kind) (tansu_problems) > 0
         for: 10m
-        annotations: { summary: "tansu cluster names the problem and its cure" }
+        annotations:
+          summary: "The cluster has a {{ $labels.kind }} problem; run tansu cluster for its cause and remedy"
+          runbook_url: docs/operations/runbook.md#check-cluster-health
       - alert: TansuStoreFails
         expr: sum by (instance) (rate(tansu_store_errors_total[5m])) > 0.1
         for: 5m
-        annotations: { summary: "the store refuses or does not answer" }
+        annotations:
+          summary: "Storage requests from {{ $labels.instance }} are failing"
+          runbook_url: docs/operations/runbook.md#diagnose-storage-failures
+      - alert: TansuStoreThrottled
+        expr: sum by (job, store) (rate(tansu_store_failures_total{cause="throttled"}[5m])) > 0.1
+        for: 5m
+        annotations:
+          summary: "The {{ $labels.store }} store is throttling requests"
+          runbook_url: docs/operations/runbook.md#diagnose-s3-throttling
       - alert: TansuCommitsSlow
         expr: histogram_quantile(0.99, sum by (le, log) (rate(tansu_commit_wait_seconds_bucket[5m]))) > 1
         for: 10m
-        annotations: { summary: "records take more than a second until they are durable" }
+        annotations:
+          summary: "The p99 commit latency of {{ $labels.log }} is above one second"
+          runbook_url: docs/operations/runbook.md#diagnose-slow-commits
       - alert: TansuConflicts
         expr: sum by (log) (rate(tansu_commit_conflicts_total[5m])) > 0.5 * sum by (log) (rate(tansu_commit_seconds_count[5m]))
         for: 15m
-        annotations: { summary: "most commits are decided twice: brokers have no links, so open port 9096 between them" }
+        annotations:
+          summary: "Brokers are racing to write {{ $labels.log }}; check the inter-broker port (9096)"
+          runbook_url: docs/operations/runbook.md#diagnose-slow-commits
       - alert: TansuUndecidable
         expr: increase(tansu_commit_undecidable_total[1h]) > 0
-        annotations: { summary: "a broker was suspended in a commit for longer than the trim grace; producers without idempotence may have duplicates" }
+        annotations:
+          summary: "The outcome of a commit is unknown; non-idempotent producers may have written duplicates"
+          runbook_url: docs/operations/runbook.md#check-for-duplicates
       - alert: TansuGroupBehind
         expr: sum by (group, topic) (tansu_group_lag) > 100000
         for: 15m
+        annotations:
+          summary: "Group {{ $labels.group }} has a lag of {{ $value }} on {{ $labels.topic }}"
+          runbook_url: docs/operations/runbook.md#diagnose-consumer-lag
       - alert: TansuNothingCompacted
         expr: sum(rate(tansu_commit_bytes_sum[1h])) > 100000 and sum(increase(tansu_compaction_passes_total[1h])) == 0
-        annotations: { summary: "no broker merges records: look for errors in the log" }
+        annotations:
+          summary: "No maintenance run has completed for an hour"
+          runbook_url: docs/operations/runbook.md#diagnose-stalled-maintenance
       - alert: TansuMemory
         expr: process_resident_memory_bytes{job="tansu"} > 0.95 * 268435456   # of 256 MiB
         for: 10m
+        annotations:
+          summary: "Broker {{ $labels.instance }} is close to its memory limit"
+          runbook_url: docs/operations/runbook.md#diagnose-memory-pressure
       - alert: TansuClientFillsMemory
         expr: sum by (job, kind, client, user) (tansu_state_created) > 0
         for: 1m
-        annotations: { summary: "memory is nearly full, and client {{ $labels.client }} of {{ $labels.user }} has created {{ $value }} {{ $labels.kind }}" }
+        annotations:
+          summary: "Memory is nearly full, and client {{ $labels.client }} of {{ $labels.user }} has created {{ $value }} {{ $labels.kind }}"
+          runbook_url: docs/operations/runbook.md#diagnose-memory-pressure

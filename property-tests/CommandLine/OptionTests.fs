@@ -173,6 +173,7 @@ let private rows = [
     row "--oauth-principal-claim" BrokerFlags.OauthPrincipalClaim "sub" "c" "c"
     row "--oauth-clock-skew-seconds" BrokerFlags.OauthClockSkew (ms 30000) "5" (ms 5000)
     row "--log-level" BrokerFlags.LoggingLevel LogLevel.Information "Debug" LogLevel.Debug
+    row "--log-format" BrokerFlags.LoggingFormat LogFormat.Text "json" LogFormat.Json
 ]
 
 /// Every row as its flag, its variable, a value, and the options that result.
@@ -318,6 +319,7 @@ let private badValues = [
     "--oauth-jwks-url", "OAUTH_JWKS_URL", [ "/a"; "a"; "ftp://a/b" ], "https://host/path"
     "--oauth-clock-skew-seconds", "OAUTH_CLOCK_SKEW_SECONDS", [ "-1"; "1500ms" ], "from 0"
     "--log-level", "LOG_LEVEL", [ "loud" ], "information"
+    "--log-format", "LOG_FORMAT", [ "xml" ], "text or json"
 ]
 
 let private refusals =

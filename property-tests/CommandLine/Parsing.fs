@@ -70,6 +70,7 @@ let private meanings: (string * ClientTask) list = [
     "topic create --replica-assignment 0 a",
     OnTopics(CreateTopics([| "a" |], { newTopic with Assignments = [| [| 0 |] |] }))
     "cluster", ShowCluster
+    "cluster --check", CheckCluster
     "audit", ShowAudit([||], 100)
     "audit anna delete --count 5", ShowAudit([| "anna"; "delete" |], 5)
     "cluster add-shards 3 --dry-run", AddShards(3, true)

@@ -29,11 +29,12 @@ let private produceOne (bootstrap: string) =
     }
 
 /// Returns the warnings in the log. Leaves out those about the two connections for PostgreSQL's notifications, which
-/// count separately.
+/// count separately, as problems do.
 let private warnings (broker: RealBroker) =
     broker.Log.Split '\n'
     |> Array.filter (fun line ->
         line.Contains " WRN "
+        && not (line.Contains "Problem detected")
         && not (line.Contains "Notifying other brokers")
         && not (line.Contains "Listening for appends"))
 

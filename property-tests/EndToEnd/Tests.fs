@@ -61,6 +61,8 @@ let tests =
             ConsoleSchemas.tests
             ConsolePages.tests
             Questions.tests
+            Layer.quick Diagnosis.tests
+            Drills.tests
             MemoryFillers.tests
             IdleGroups.tests
             Registries.tests

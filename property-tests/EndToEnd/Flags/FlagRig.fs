@@ -77,7 +77,7 @@ let answerOf (exchange: unit -> 'Result) =
 let isServed (exchange: unit -> 'Result) = (answerOf exchange).IsSome
 
 /// Real broker with these flags. Its other settings are environment variables, over which a flag takes precedence.
-type FlaggedBroker(flags: string list, ?variables: (string * string) list) =
+type FlaggedBroker(flags: string list, ?variables: (string * string) list, ?command: string list) =
     let scratch = new Scratch()
     let sockets = ResizeArray<Socket>()
     let http = new HttpClient(Timeout = patience)
@@ -88,7 +88,7 @@ type FlaggedBroker(flags: string list, ?variables: (string * string) list) =
         "STORAGE_ENGINE", "memory://"
     ]
 
-    let broker = RealBroker.Start(scratch.Path, flags, usual @ defaultArg variables [])
+    let broker = RealBroker.Start(scratch.Path, flags, usual @ defaultArg variables [], ?command = command)
 
     member _.Process = broker
 
@@ -105,7 +105,7 @@ type FlaggedBroker(flags: string list, ?variables: (string * string) list) =
     member this.Connect() = Caller(this.Open "127.0.0.1")
 
     member _.MetricsPort =
-        int (Regex.Match(broker.Log, @"Metrics and health on tcp://\S*:(\d+)").Groups[1].Value)
+        int (Regex.Match(broker.Log, @"Metrics and health on tcp://[^\s""]*:(\d+)").Groups[1].Value)
 
     /// Returns the status and the text of a page of the metrics port.
     member this.Page(path: string) =

@@ -164,6 +164,10 @@ let rows = [
     brokerRow "--log-level" "debug" [] "adds lines to the log"
     <| fun broker -> soon "a line for debugging" (fun () -> broker.Process.Log.Contains "The heap may grow")
 
+    brokerRow "--log-format" "json" [] "writes named events with fields"
+    <| fun broker ->
+        Expect.isMatch broker.Process.Started.Result """^\{.*"event":"broker.started".*"elapsedMs":\d+""" "the line"
+
     brokerRow "--slow-request-ms" "50" [ "COMMIT_INTERVAL", "200" ] "logs a request that waits"
     <| fun broker ->
         let caller = broker.Connect()

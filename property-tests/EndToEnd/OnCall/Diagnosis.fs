@@ -16,6 +16,7 @@ open Tansu.Domain.Writers
 open Tansu.Engine.Health
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running
+open 
 
 /// Plays one sample per letter. Returns `!` for each reported second, and `p` for each probe.
 let private play (samples: string) =

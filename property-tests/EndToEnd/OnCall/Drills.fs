@@ -116,7 +116,7 @@ let private otherStores () =
     use cluster = new DrillCluster(List.ofArray (flags.Split ' '), variables)
 
     for kind, prefix in [ "standby", "standby/"; "data-store", "data/" ] do
-        let inject = failing cluster mock _.key.StartsWith(prefix) 503 "SlowDown"
+        let inject = failing cluster mock (fun one -> one.key.StartsWith prefix) 503 "SlowDown"
         cluster.Drill((kind, "throttled"), inject, serveAll mock) |> ignore
 
     let allow (isAllowed: bool) () =

@@ -7,6 +7,7 @@ tests:
       - { series: 'up{job="tansu"}', values: 1+0x70 }
       - { series: 'tansu_problems{job="tansu",kind="links"}', values: 0+0x60 1+0x4 0+0x5 }
       - { series: 'tansu_store_errors_total{instance="a"}', values: 0+1x70 }
+      - { series: 'tansu_store_failures_total{store="log",cause="throttled"}', values: 0+1x70 }
       - { series: 'tansu_commit_wait_seconds_bucket{log="shard-0",le="0.5"}', values: 0+100x70 }
       - { series: 'tansu_commit_wait_seconds_bucket{log="shard-0",le="+Inf"}', values: 0+100x70 }
       - { series: 'tansu_commit_conflicts_total{log="shard-0"}', values: 0+1x70 }
@@ -26,6 +27,7 @@ tests:
       - { series: 'tansu_problems{job="tansu",instance="a",kind="tables"}', values: 1+0x70 }
       - { series: 'tansu_problems{job="tansu",instance="b",kind="tables"}', values: 1+0x70 }
       - { series: 'tansu_store_errors_total{instance="a"}', values: 0+60x70 }
+      - { series: 'tansu_store_failures_total{store="log",cause="throttled"}', values: 0+60x70 }
       - { series: 'tansu_commit_wait_seconds_bucket{log="shard-0",le="5"}', values: 0+50x70 }
       - { series: 'tansu_commit_wait_seconds_bucket{log="shard-0",le="+Inf"}', values: 0+100x70 }
       - { series: 'tansu_commit_conflicts_total{log="shard-0"}', values: 0+80x70 }
@@ -43,6 +45,7 @@ tests:
           - { labels: '{alertname="TansuDown"}', value: 1 }
           - { labels: '{alertname="TansuProblem"}', value: 1 }
           - { labels: '{alertname="TansuStoreFails"}', value: 1 }
+          - { labels: '{alertname="TansuStoreThrottled"}', value: 1 }
           - { labels: '{alertname="TansuCommitsSlow"}', value: 1 }
           - { labels: '{alertname="TansuConflicts"}', value: 1 }
           - { labels: '{alertname="TansuUndecidable"}', value: 1 }

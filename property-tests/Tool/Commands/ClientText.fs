@@ -70,9 +70,7 @@ let private ofKind (kind: string, name: string, escaped: string) =
             let warnings = RecentWarnings()
             use log = LoggerConfiguration().WriteTo.Sink(warnings).CreateLogger()
             log.Warning("{Id:l}", box name)
-            let document = printed true _.Document(fun writer -> warnings.Write writer)
-            let line = JsonDocument.Parse(document).RootElement.GetProperty("warnings")[0]
-            Expect.equal (line.GetProperty("text").GetString()) escaped "text"
+            Expect.equal (warnings.Report("1").[0].Text) escaped "text"
         }
 
         test "in lines, notices, failures and tables of the tool" {
