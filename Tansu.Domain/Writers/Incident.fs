@@ -38,7 +38,10 @@ module Incident =
             let isHanging = blocked >= 5
 
             let isFlaky =
-                failed > 0L && before.AgeSamples >= 2 && failures >= 5L && failures * 100L >= requests
+                failed > 0L
+                && before.AgeSamples >= 2
+                && failures >= 5L
+                && failures * 100L >= requests
 
             {
                 AgeSamples = before.AgeSamples + 1

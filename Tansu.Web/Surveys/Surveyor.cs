@@ -100,7 +100,7 @@ internal sealed class Surveyor(
             : null;
     }
 
-    /// <summary>This broker reports last, so that it includes a broker that was lost during the survey.</summary>
+    /// <summary>Makes the local report last, so that it includes a broker that was lost during the survey.</summary>
     private async Task<SurveyReport[]> AskAllAsync(SurveyQuestion question, Task preparing)
     {
         string[] unlinked = [.. KnownProblems.UnlinkedNodes(cluster).Select(static id => $"{id}")];

@@ -88,7 +88,8 @@ type FlaggedBroker(flags: string list, ?variables: (string * string) list, ?comm
         "STORAGE_ENGINE", "memory://"
     ]
 
-    let broker = RealBroker.Start(scratch.Path, flags, usual @ defaultArg variables [], ?command = command)
+    let broker =
+        RealBroker.Start(scratch.Path, flags, usual @ defaultArg variables [], ?command = command)
 
     member _.Process = broker
 

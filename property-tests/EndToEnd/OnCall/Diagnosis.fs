@@ -16,7 +16,7 @@ open Tansu.Domain.Writers
 open Tansu.Engine.Health
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.Running
-open 
+open Tansu.PropertyTests.Host
 
 /// Plays one sample per letter. Returns `!` for each reported second, and `p` for each probe.
 let private play (samples: string) =
@@ -64,7 +64,10 @@ let private causes () =
         use response = new HttpResponseMessage(enum status)
         response.Headers.Add("x-ms-error-code", code)
         response.Headers.Add("x-ms-request-id", "a-1")
-        let variable name = if name = "AZURE_STORAGE_KEY" then "a2V5" else null
+
+        let variable name =
+            if name = "AZURE_STORAGE_KEY" then "a2V5" else null
+
         AzureErrors.Of(response, AzureSettings.Parse("account/container", Func<_, _> variable))
 
     for error, expected in
@@ -90,7 +93,10 @@ let private causes () =
 
 let private lostBrokers () =
     let time = ManualTime()
-    let card node address = PeerCard(Guid.NewGuid(), address, node, null)
+
+    let card node address =
+        PeerCard(Guid.NewGuid(), address, node, null)
+
     let self = card 1 "a"
     let lost = LostBrokers(Func<_>(fun () -> Seq.singleton self), time)
 
@@ -110,7 +116,8 @@ let private jsonLine () =
 
     let sink = {
         new ILogEventSink with
-            member _.Emit line = Tansu.Host.JsonLogFormatter().Format(line, output)
+            member _.Emit line =
+                Tansu.Host.JsonLogFormatter().Format(line, output)
     }
 
     use log = LoggerConfiguration().WriteTo.Sink(sink).CreateLogger()
@@ -142,18 +149,25 @@ let private alertLinks () =
     Expect.isNonEmpty rules "the rules"
 
     for rule in rules do
-        match captures @"runbook_url: docs/operations/runbook\.md#(\S+)" rule |> List.map sections.TryFind with
+        match
+            captures @"runbook_url: docs/operations/runbook\.md#(\S+)" rule
+            |> List.map sections.TryFind
+        with
         | [ Some section ] -> Expect.stringContains section (rule.Split('\n')[0]) "the section names its alert"
         | _ -> failtest $"no link to a section of the runbook: {rule}"
 
 let private eventNames () =
     let used = [
         for project in [ "Broker"; "Host"; "Web" ] do
-            for file in Directory.GetFiles($"{Machine.repository}/Tansu.{project}", "*.cs", SearchOption.AllDirectories) do
+            let folder = $"{Machine.repository}/Tansu.{project}"
+
+            for file in Directory.GetFiles(folder, "*.cs", SearchOption.AllDirectories) do
                 yield! captures @"\.Event\(""([^""]+)""\)" (read file)
     ]
 
-    let documented = captures @"(?m)^\| `(\w+\.\w+)`" (read "docs/reference/log-events.md")
+    let documented =
+        captures @"(?m)^\| `(\w+\.\w+)`" (read "docs/reference/log-events.md")
+
     Expect.equal (set used) (set documented) "the names"
 
 let tests =

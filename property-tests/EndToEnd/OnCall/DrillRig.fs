@@ -72,12 +72,25 @@ let private inMetrics (broker: FlaggedBroker) = [
 
 type DrillCluster(flags: string list, variables: (string * string) list, ?command: string list) =
     let ports = [| for _ in 1..3 -> Machine.freePort () |]
+    let started = ResizeArray<IDisposable>()
+
+    let stopAll () =
+        started |> Seq.iter _.Dispose()
+        started.Clear()
 
     let start index =
         let own =
             $"--log-format json --link-url tcp://127.0.0.1:0 --listener-url tcp://127.0.0.1:{ports[index]}"
 
-        new FlaggedBroker(List.ofArray (own.Split ' ') @ flags, variables, ?command = command)
+        try
+            let broker =
+                new FlaggedBroker(List.ofArray (own.Split ' ') @ flags, variables, ?command = command)
+
+            started.Add broker
+            broker
+        with _ ->
+            stopAll ()
+            reraise ()
 
     let brokers = Array.init 3 start
 
@@ -120,9 +133,7 @@ type DrillCluster(flags: string list, variables: (string * string) list, ?comman
     /// Leaves the third broker's log and metrics out of the drills.
     member _.IgnoreThird() = observed <- 2
 
-    member _.RestartThird() =
-        (brokers[2] :> IDisposable).Dispose()
-        brokers[2] <- start 2
+    member _.RestartThird() = brokers[2] <- start 2
 
     /// Sends one record to each broker without waiting. No other client traffic follows.
     member _.Produce() =
@@ -163,6 +174,4 @@ type DrillCluster(flags: string list, variables: (string * string) list, ?comman
         json ran.Output, problem
 
     interface IDisposable with
-        member _.Dispose() =
-            for broker in brokers do
-                (broker :> IDisposable).Dispose()
+        member _.Dispose() = stopAll ()
