@@ -70,7 +70,7 @@ let private brokenNetwork () =
     use mock = new S3Mock(ordinary)
     use gateway = new StoreGateway(Uri(mock.Endpoint 0))
     let variables = variablesOf $"https://127.0.0.1:{gateway.Port}"
-    use cluster = new DrillCluster(onS3, gateway.TrustIn scratch.Path :: variables)
+    use cluster = new DrillCluster(onS3, gateway.TrustIn scratch.Path @ variables)
 
     // No client sends anything during these two.
     for cause, behaviour in [ "tls", Untrusted; "unreachable", Closing ] do
@@ -106,7 +106,7 @@ let private unknownHost () =
     let command = [ "unshare"; "--map-root-user"; "--mount"; "sh"; "-c"; script; scratch.Path ]
 
     let variables = [
-        gateway.TrustIn scratch.Path
+        yield! gateway.TrustIn scratch.Path
         "no_proxy", hostName
         yield! variablesOf $"https://{hostName}:{gateway.Port}"
     ]

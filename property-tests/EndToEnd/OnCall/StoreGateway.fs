@@ -63,10 +63,10 @@ type StoreGateway(target: Uri) =
 
     member _.Port = (listener.LocalEndpoint :?> IPEndPoint).Port
 
-    /// Writes the certificate into a directory, and returns the variable with which a broker trusts it.
+    /// Writes the certificate into a directory, and returns the variables with which a broker trusts only that one.
     member _.TrustIn(directory: string) =
         File.WriteAllText($"{directory}/store.pem", trusted.ExportCertificatePem())
-        "SSL_CERT_FILE", $"{directory}/store.pem"
+        [ "SSL_CERT_FILE", $"{directory}/store.pem"; "SSL_CERT_DIR", directory ]
 
     /// Closes the open connections, and treats new ones in this way.
     member _.Switch(next: Behaviour) =
