@@ -57,8 +57,9 @@ internal sealed class Auditor(Cluster cluster, TimeSpan recordTimeout, ILogger l
         foreach (var change in changes)
         {
             log.Event("audit.change").Information(
-                "Audit: {Principal:l} from {Address:l}: {Action:l} {Subject:l}{Details:l}",
-                actor.ActingPrincipal, actor.ActingAddress, change.Action, change.Subject, change.Details.Length > 0 ? $": {change.Details}" : "");
+                "Audit: {Principal:l} from {Address:l}: {Action:l} {Subject:l}{Separator:l}{Details:l}",
+                actor.ActingPrincipal, actor.ActingAddress, change.Action, change.Subject, change.Details.Length > 0 ? ": " : "",
+                change.Details);
         }
     }
 }

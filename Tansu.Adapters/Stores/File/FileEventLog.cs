@@ -26,7 +26,7 @@ internal sealed class FileEventLog(
 
     public string Name => files.Name;
 
-    public Exception? AppendError => writer.WriteError;
+    public Exception? AppendError => writer.WriteError is { } error ? FileErrors.Translate(_appending, error) : null;
 
     /// <summary>Whether the log has closed its files. Only then may they be opened again.</summary>
     public bool IsClosed { get; private set; }

@@ -71,6 +71,7 @@ public sealed record StoreFailure(FailureCause Cause, int? Status = null, string
         {
             StoreUnavailableException { IsFull: true } => failure with { Cause = FailureCause.Full },
             StoreUnavailableException { IsDenial: true } => failure with { Cause = FailureCause.Denied },
+            StoreUnavailableException { IsDiskError: true } => new(FailureCause.ServerError),
             _ => failure,
         };
     }
@@ -115,14 +116,12 @@ public sealed record StoreFailure(FailureCause Cause, int? Status = null, string
             OperationCanceledException or TimeoutException => Timeout,
             AuthenticationException => new(FailureCause.Tls),
             SocketException socket => new(CauseOf(socket.SocketErrorCode), Code: socket.SocketErrorCode.ToString()),
-            HttpIOException or EndOfStreamException => new(FailureCause.Unreachable),
-            HttpRequestException when inner.Cause is FailureCause.Other or FailureCause.ServerError =>
-                new(FailureCause.Unreachable),
-            UnauthorizedAccessException => new(FailureCause.Denied),
+            UnauthorizedAccessException or FileNotFoundException or DirectoryNotFoundException =>
+                new(FailureCause.Denied),
             _ when inner.Cause != FailureCause.Other => inner,
             IOException file when SystemErrors.IsFull(file) => new(FailureCause.Full),
             IOException file when SystemErrors.IsReadOnly(file) => new(FailureCause.Denied),
-            IOException => new(FailureCause.ServerError),
+            IOException or HttpRequestException => new(FailureCause.Unreachable),
             _ => inner,
         };
     }

@@ -18,6 +18,9 @@ public class StoreUnavailableException(string message, Exception? innerException
     /// </summary>
     public bool IsFull { get; init; }
 
+    /// <summary>Whether a file system reported an I/O error. Lost connections have the same exception type.</summary>
+    public bool IsDiskError { get; init; }
+
     /// <summary>
     /// Whether the store denied the request (credentials, rights, a missing bucket or database), rather than failing to
     /// serve it.

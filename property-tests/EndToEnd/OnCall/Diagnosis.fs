@@ -83,6 +83,7 @@ let private causes () =
             connecting (SocketException(int SocketError.HostNotFound)), "dns, HostNotFound"
             connecting (SocketException(int SocketError.ConnectionRefused)), "unreachable, ConnectionRefused"
             connecting (Security.Authentication.AuthenticationException()), "tls"
+            connecting (IOException "unexpected EOF"), "unreachable"
             connecting (TimeoutException()), "timeout"
             file (UnauthorizedAccessException("", IOException())), "denied"
             file (IOException("ENOSPC", 28)), "full"

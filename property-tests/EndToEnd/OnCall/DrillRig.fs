@@ -151,7 +151,10 @@ type DrillCluster(flags: string list, variables: (string * string) list, ?comman
     /// Returns the output of `tansu cluster --json` during the fault, and the problem in it.
     member this.Drill(symptom: Symptom, inject: unit -> unit, recover: unit -> unit) =
         this.AwaitHealthy()
-        brokers |> Array.iter _.Connect().Produce(10)
+
+        for broker in brokers do
+            until "a record is accepted" (fun () -> isServed (fun () -> broker.Connect().Produce 10))
+
         let earliest = DateTimeOffset.UtcNow.AddSeconds(-10.0).ToUnixTimeMilliseconds()
         inject ()
         everywhere $"{symptom} is not reported" (List.contains symptom)

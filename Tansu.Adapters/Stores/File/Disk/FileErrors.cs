@@ -23,7 +23,7 @@ internal static class FileErrors
             error),
         IOException full when SystemErrors.IsFull(full) => new StoreUnavailableException(
             $"{what}: the disk is full; free up disk space.", error) { IsFull = true },
-        IOException => new StoreUnavailableException($"{what}: {error.Message}", error),
+        IOException => new StoreUnavailableException($"{what}: {error.Message}", error) { IsDiskError = true },
         _ => error,
     };
 
