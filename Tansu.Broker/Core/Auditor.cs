@@ -58,8 +58,8 @@ internal sealed class Auditor(Cluster cluster, TimeSpan recordTimeout, ILogger l
         {
             log.Event("audit.change").Information(
                 "Audit: {Principal:l} from {Address:l}: {Action:l} {Subject:l}{Separator:l}{Details:l}",
-                actor.ActingPrincipal, actor.ActingAddress, change.Action, change.Subject, change.Details.Length > 0 ? ": " : "",
-                change.Details);
+                actor.ActingPrincipal, actor.ActingAddress, change.Action, change.Subject,
+                change.Details.Length > 0 ? ": " : "", change.Details);
         }
     }
 }

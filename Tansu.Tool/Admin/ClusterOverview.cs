@@ -14,6 +14,9 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
     /// <summary>The time for all details during an incident, when the store or a broker may hang.</summary>
     private static readonly TimeSpan IncidentPatience = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>Slow details may be the first sign of an incident, so problems are listed again this often.</summary>
+    private static readonly TimeSpan RecheckInterval = TimeSpan.FromSeconds(1);
+
     private readonly KafkaAdmin _admin = new(client);
 
     /// <summary>Shows the cluster. Details that a broker does not tell this client are left out.</summary>
@@ -33,7 +36,12 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             .. metadata.Nodes.Keys.Order().Select(id =>
                 new Row(id, metadata.Nodes[id].Text, partitions.Count(partition => partition.LeaderId == id))),
         ];
-        var history = await ReadDetailsAsync(brokers, survey, cancellationToken);
+        using var details = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        var watching = survey is null ? null : CancelOnIncidentAsync(survey, metadata, details);
+        var history = await ReadDetailsAsync(brokers, details.Token);
+        await details.CancelAsync();
+        survey = watching is null ? null : await watching;
+        cancellationToken.ThrowIfCancellationRequested();
         var bytes = Array.TrueForAll(brokers, static broker => broker.Bytes is not null)
             ? brokers.Sum(static broker => broker.Bytes)
             : null;
@@ -111,27 +119,51 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         _ => null,
     };
 
-    /// <summary>Fills in the rows and returns the recovery window, as far as an incident allows.</summary>
-    private async Task<HistoryReport?> ReadDetailsAsync(Row[] brokers, SurveyReport? survey, CancellationToken token)
+    private static bool MayHang(SurveyReport survey, ClusterMetadata metadata) =>
+        Array.Exists(survey.Problems, static one => one.Kind is "store" or "writes" or "data-store" or "unwell")
+        || Array.Exists(survey.Lost, lost => metadata.Nodes.Keys.Any(id => $"{id}" == lost.Broker));
+
+    /// <summary>Cancels the requests for details if they may hang. Returns the newest list of problems.</summary>
+    private async Task<SurveyReport> CancelOnIncidentAsync(
+        SurveyReport survey, ClusterMetadata metadata, CancellationTokenSource details)
     {
-        var mayHang = survey is not null
-            && (Array.Exists(survey.Problems, static one => one.Kind is "store" or "writes" or "data-store" or "unwell")
-                || Array.Exists(survey.Lost, lost => Array.Exists(brokers, row => $"{row.Id}" == lost.Broker)));
-        using var deadline = new CancellationTokenSource(
-            mayHang ? IncidentPatience : Timeout.InfiniteTimeSpan, client.Options.TimeProvider);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, token);
+        // A request on the main client's connection would queue behind the one that hangs.
+        await using var second = new KafkaClient(client.Options);
+        var question = new SurveyQuestion.Problems().ToWire();
+        try
+        {
+            await Task.Delay(IncidentPatience, client.Options.TimeProvider, details.Token);
+            while (!MayHang(survey, metadata))
+            {
+                await Task.Delay(RecheckInterval, client.Options.TimeProvider, details.Token);
+                survey = await new OperationClient(second).RunAsync(question, details.Token);
+            }
+
+            await details.CancelAsync();
+        }
+        catch (Exception ended) when (ended is OperationCanceledException or KafkaClientException)
+        {
+            // The details have arrived, or will end with their own timeouts.
+        }
+
+        return survey;
+    }
+
+    /// <summary>Fills in the rows and returns the recovery window, as far as possible before cancellation.</summary>
+    private async Task<HistoryReport?> ReadDetailsAsync(Row[] brokers, CancellationToken token)
+    {
         try
         {
             for (var index = 0; index < brokers.Length; index++)
             {
-                brokers[index] = await WithDetailsAsync(brokers[index], either.Token);
+                brokers[index] = await WithDetailsAsync(brokers[index], token);
             }
 
             return Array.Exists(brokers, static broker => broker.Features.FormatLevel >= HistoryRules.Level)
-                ? await FindAsync(new DescribeHistory(), "the recovery window", either.Token)
+                ? await FindAsync(new DescribeHistory(), "the recovery window", token)
                 : null;
         }
-        catch (OperationCanceledException) when (!token.IsCancellationRequested)
+        catch (OperationCanceledException)
         {
             output.Notice("some details are omitted because the store or a broker is not responding");
             return null;

@@ -32,16 +32,26 @@ type SteadyWatch() =
 let concurrently (actions: (unit -> unit) list) =
     Task.WaitAll [| for action in actions -> Clients.onOwnThread action :> Task |]
 
-/// Repeats a check until it passes. Only an attempt that began after the limit fails the test.
+/// Repeats a check until it passes. Fails if an attempt after the limit does not, or if the last one hung.
 let private within (watch: SteadyWatch) (seconds: float) (complain: unit -> string) (isSo: unit -> bool) =
     let mutable askedAt = 0.0
 
-    while not (isSo ()) do
+    // An overloaded broker may drop an HTTP response at its deadline.
+    let passes () =
+        try
+            isSo ()
+        with :? AggregateException as error when (error.InnerException :? Net.Http.HttpRequestException) ->
+            false
+
+    while not (passes ()) do
         if askedAt > seconds then
             failtest (complain ())
 
         Thread.Sleep 400
         askedAt <- watch.Seconds
+
+    if watch.Seconds - askedAt > 2.0 * seconds then
+        failtest $"a request hung: {complain ()}"
 
 let rows path document =
     List.ofSeq ((at path document).EnumerateArray())
