@@ -80,8 +80,13 @@ let private inMetrics (broker: FlaggedBroker) = [
             line.Split('"').[1], line.Split('"').[3]
 ]
 
+/// Clusters start one at a time, because a start needs far more CPU than a drill.
+let private starting = obj ()
+
 type DrillCluster(flags: string list, variables: (string * string) list, ?command: string list) =
     let ports = [| for _ in 1..3 -> Machine.freePort () |]
+    // Twelve brokers with spinning thread pools would starve each other on two cores.
+    let variables = ("DOTNET_ThreadPool_UnfairSemaphoreSpinLimit", "0") :: variables
     let started = ResizeArray<IDisposable>()
 
     let stopAll () =
@@ -102,7 +107,7 @@ type DrillCluster(flags: string list, variables: (string * string) list, ?comman
             stopAll ()
             reraise ()
 
-    let brokers = Array.init 3 start
+    let brokers = lock starting (fun () -> Array.init 3 start)
 
     /// The third broker may hang or be dead.
     let mutable observed = 3
@@ -178,7 +183,7 @@ type DrillCluster(flags: string list, variables: (string * string) list, ?comman
             ran, watch.Seconds
 
         let isQuick (ran, seconds) = seconds < 3.0 && (find ran).IsSome
-        let ran, _ = askUntil (TimeSpan.FromSeconds 6.0) diagnose isQuick string
+        let ran, _ = askUntil RealBroker.patience diagnose isQuick string
         let problem = (find ran).Value
         Expect.equal ran.ExitCode 1 $"{symptom}: the exit code of --check"
         Expect.isGreaterThan (number "sinceMs" problem) earliest $"{symptom}: the start time"
