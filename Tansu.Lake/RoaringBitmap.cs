@@ -92,7 +92,7 @@ internal static class RoaringBitmap
         where T : struct
     {
         var all = MemoryMarshal.Cast<byte, T>(rest);
-        var items = (uint)count <= all.Length ? all[..count] : throw new InvalidDataException("a bitmap ends early");
+        var items = (uint)count <= all.Length ? all[..count] : throw new InvalidDataException("a bitmap is cut off");
         rest = rest[MemoryMarshal.AsBytes(items).Length..];
         return items;
     }

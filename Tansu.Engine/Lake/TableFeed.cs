@@ -50,13 +50,18 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
         var before = table.NextOffsets;
         using var writer =
             table.StartCommit(schemas is null || before.Count > 0 ? null : await schemas.DescribeAsync());
+        writer.HasOnePartition = ends.Length == 1;
         var records = new CommittedRecords(partitionOf, maxDecompressedBytes);
         long[] next = [.. Enumerable.Range(0, ends.Length).Select(index => before.GetValueOrDefault(index))];
         var taken = 0L;
-        await (writer.IsAcrossPartitions
-            ? new RecordMerge(records, maxDecompressedBytes / 4, TakeAsync)
-                .RunAsync(next, ends, laterEnds ?? ends, token)
-            : ReadInTurnAsync(_first));
+        var isMerging = false;
+        await ReadInTurnAsync(_first);
+        if (writer.IsAcrossPartitions)
+        {
+            isMerging = true;
+            await new RecordMerge(records, maxDecompressedBytes / 4, TakeAsync)
+                .RunAsync(next, ends, laterEnds ?? ends, token);
+        }
 
         var moved = next.Index().Where(one => one.Item != before.GetValueOrDefault(one.Index)).ToDictionary();
         var isStored = moved.Count == 0 || await writer.CommitAsync(moved, token);
@@ -74,7 +79,7 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
         {
             foreach (var index in Enumerable.Range(first, ends.Length).Select(step => step % ends.Length))
             {
-                for (; next[index] < ends[index] && HasRoom(); _first = index + 1)
+                for (; next[index] < ends[index] && HasRoom() && !writer.IsAcrossPartitions; _first = index + 1)
                 {
                     next[index] = await records.ReadAsync(
                         index, next[index], ends[index], CommittedRecords.MostReadBytes, TakeAsync, token);
@@ -84,7 +89,7 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
 
         async ValueTask<bool> TakeAsync(KafkaRecord record, string? problem)
         {
-            if (!HasRoom())
+            if (!HasRoom() || (!isMerging && writer.DetectEnvelope(record)))
             {
                 return false;
             }

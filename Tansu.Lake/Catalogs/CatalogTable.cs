@@ -59,7 +59,7 @@ internal sealed class CatalogTable(RestCatalog catalog, TableFolder folder) : II
         return created.Sequence > 0 ? null
             : IcebergSchema.Write(created.Columns, 0).ToText() == empty.Schema.ToText() ? created.Root
             : throw new LakeException(
-                $"the catalog has given {Subject} other field ids than asked for: use files alone");
+                $"the catalog changed the field ids of {Subject}: run without --lake-catalog-url");
     }
 
     public async Task<bool> IsCurrentAsync(CancellationToken token)

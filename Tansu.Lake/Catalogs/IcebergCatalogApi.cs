@@ -69,7 +69,7 @@ public static class IcebergCatalogApi
                 Found(new() { ["namespace"] = Json.Array(space), ["properties"] = new JsonObject() }),
             (_, ["v1", "namespaces", var space, "tables"]) => await ListAsync(space),
             (_, ["v1", "namespaces", var space, "tables", var topic]) => await LoadAsync(space, topic),
-            _ => Error(404, "NotFoundException", "this catalog has only namespaces and tables, and no prefix"),
+            _ => Error(404, "NotFoundException", "this catalog serves only namespaces and tables, without a prefix"),
         };
         return method == "HEAD" ? (status == 200 ? 204 : status, []) : (status, body?.ToBytes() ?? []);
 
@@ -101,7 +101,7 @@ public static class IcebergCatalogApi
             }
             catch (Exception error) when (error is LakeException || LakeException.IsDamage(error))
             {
-                return Error(503, "ServiceUnavailableException", "the table cannot be read now: see tansu lake status");
+                return Error(503, "ServiceUnavailableException", "the table is unavailable: see tansu lake status");
             }
         }
     }

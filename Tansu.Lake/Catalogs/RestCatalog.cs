@@ -76,10 +76,10 @@ public sealed class RestCatalog(HttpClient http, RestCatalogSettings settings, T
         var mayQuote = answer.Status == 401 || (answer.Status == 403 && settings.SigningRegion is not null);
         var message = mayQuote ? "" : Printable((answer.Body["error"] as JsonObject).TextOrNull("message") ?? "");
         throw new LakeException(
-            $"the catalog at {settings} answered {answer.Status} for {subject}"
+            $"the catalog at {settings} returned HTTP {answer.Status} for {subject}"
             + (message == "" ? ": " : $" ({message}): ")
             + (answer.Status is 401 or 403
-                ? "check the broker's credentials and their rights"
+                ? "check the broker's credentials and permissions"
                 : "check the catalog's URL, warehouse and log"));
     }
 
@@ -124,7 +124,7 @@ public sealed class RestCatalog(HttpClient http, RestCatalogSettings settings, T
             {
                 request.Headers.Authorization = bearer.Any(c => c is <= ' ' or > '~')
                     ? throw new LakeException(
-                        $"the token for the catalog at {settings} has spaces or line breaks: remove them")
+                        $"the token for the catalog at {settings} contains spaces or line breaks: remove them")
                     : new AuthenticationHeaderValue("Bearer", bearer);
             }
 
@@ -164,7 +164,7 @@ public sealed class RestCatalog(HttpClient http, RestCatalogSettings settings, T
         request.Content = new FormUrlEncodedContent(form);
         var (status, body) = await ExchangeAsync(request, token);
         var value = (status == 200 ? body.TextOrNull("access_token") : null) ?? throw new LakeException(
-            $"the token endpoint of the catalog at {settings} answered {status} without a token: "
+            $"the token endpoint of the catalog at {settings} returned HTTP {status} without a token: "
             + "check the credential, the scope and the endpoint's URL");
         var seconds = Math.Clamp(body.NumberOrNull("expires_in") ?? 3600, 0, 86_400);
         _token = new(value, clock.GetUtcNow().AddSeconds(seconds * 0.8));
@@ -186,7 +186,7 @@ public sealed class RestCatalog(HttpClient http, RestCatalogSettings settings, T
             && !token.IsCancellationRequested)
         {
             throw new LakeException(
-                $"the catalog at {settings} does not answer ({error.Message}): check its URL", error);
+                $"the catalog at {settings} is unreachable ({error.Message}): check its URL", error);
         }
 
         static JsonObject BodyOf(byte[] bytes)

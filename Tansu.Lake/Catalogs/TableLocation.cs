@@ -29,12 +29,12 @@ internal sealed class TableLocation(RestCatalog catalog, TableFolder folder)
         if (owner is null ? metadata.Sequence > 0 && !_usual.IsAt(url) : owner != folder.Name)
         {
             throw new LakeException(
-                $"the catalog's table for {folder.Name} belongs to another topic, lake or program: "
-                + "give the lake the URL that it had before, or rename or drop that table");
+                $"the catalog's table for {folder.Name} belongs to another topic, lake or application: "
+                + "restore the previous --lake-url, or rename or drop that table");
         }
 
         folder.MoveTo(PlaceOf(url) ?? throw new LakeException(
-            $"the catalog has put the table {folder.Name} at {catalog.Printable(url.Split('?')[0])}, where the broker "
+            $"the catalog placed the table {folder.Name} at {catalog.Printable(url.Split('?')[0])}, where the broker "
             + $"does not write: set --lake-url to the location of the namespace {catalog.Settings.Namespace}"));
     }
 

@@ -59,7 +59,7 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
 
     /// <summary>Yields the final row of each held key that has one.</summary>
     public async IAsyncEnumerable<ResolvedRow> ResolveAsync(
-        PreviousRows previous, [EnumeratorCancellation] CancellationToken token)
+        PreviousRows previous, DeletedKeys deleted, [EnumeratorCancellation] CancellationToken token)
     {
         await log.Memory.ExpectAsync(_bytes + previous.Files.Sum(one => one.File.Bytes), token);
         await log.Memory.EnterAsync(token);
@@ -81,9 +81,12 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
             }
         }
 
-        foreach (var result in _byKey.Values.Select(changes => Fold(null, default, changes)).OfType<ResolvedRow>())
+        foreach (var (key, changes) in _byKey)
         {
-            yield return result;
+            if (Fold(null, deleted.StampOf(key), changes) is { } result)
+            {
+                yield return result;
+            }
         }
     }
 

@@ -5,35 +5,55 @@ using Tansu.Schemas.Values;
 namespace Tansu.Lake.Changes;
 
 /// <summary>The result of a key's held changes: a row whose unchanged columns come from earlier rows.</summary>
+/// <remarks>An unchanged column has a placeholder, or one of the ambiguous <see cref="NullArrays"/>.</remarks>
 internal sealed class ResolvedRow(RowCells cells, int row, int[] unchanged, ResolvedRow? previous)
 {
     /// <summary>The row with the value of each unchanged column, by the column's position; null for none.</summary>
-    private readonly Dictionary<int, (RowCells Cells, int Row)?> _inherited =
-        unchanged.ToDictionary(position => position, position => previous?.ValueOf(position));
+    private readonly Dictionary<int, (RowCells Cells, int Row)?> _inherited = unchanged
+        .Where(position => !cells.IsNull(row, position) || previous?.MayBeToasted(position) != false)
+        .ToDictionary(position => position, position => previous?.ValueOf(position));
 
-    public void AddTo(RecordRows target)
+    /// <summary>Adds the row. Returns false if one of its unchanged values is missing or uncertain.</summary>
+    public bool AddTo(Rows target)
     {
         var missing = new RestValues();
         try
         {
-            Write(target.Rows, missing, inherits: true);
+            Write(target, missing, inherits: true);
         }
         catch (SchemaException)
         {
             // Together with its earlier values, the row would be too large to read again.
-            target.Rows.UndoRow();
+            target.UndoRow();
             missing.Clear();
-            Write(target.Rows, missing, inherits: false);
+            Write(target, missing, inherits: false);
         }
 
-        target.Rows.EndRows(1);
-        target.UnfitRows += missing.IsEmpty ? 0 : 1;
+        target.EndRows(1);
+        return missing.IsEmpty;
     }
 
     private (RowCells Cells, int Row)? ValueOf(int position) =>
         _inherited.TryGetValue(position, out var earlier) ? earlier
         : cells.HasValue(row, position) ? (cells, row)
         : null;
+
+    private bool MayBeToasted(int position)
+    {
+        if (_inherited.ContainsKey(position)
+            || NullArrays.MayBeToasted(cells.Rows, position, cells.ValueCount(row, position)))
+        {
+            return true;
+        }
+
+        // A value that was reported as missing stays so.
+        var report = new RestValues();
+        Report(position, report);
+        return cells.RestOf(row).IndexOf(report.ToJson().AsSpan(1..^1)) >= 0;
+    }
+
+    private void Report(int position, RestValues missing) =>
+        missing.Add([ColumnNames.OriginOf(cells.Rows.Root.Parts[position].Column).Field], Placeholders.Json);
 
     private void Write(Rows target, RestValues missing, bool inherits)
     {
@@ -47,20 +67,23 @@ internal sealed class ResolvedRow(RowCells cells, int row, int[] unchanged, Reso
             else if (inherits && earlier is { } found)
             {
                 found.Cells.Copy(found.Row, position, target);
+                if (cells.IsNull(row, position))
+                {
+                    Report(position, missing);
+                }
             }
             else
             {
                 slot.Null();
-                missing.Add([ColumnNames.OriginOf(slot.Column).Field], Placeholders.Json);
+                Report(position, missing);
             }
         }
 
         if (!missing.IsEmpty)
         {
             var rest = (Leaf)target.SlotOf(InferredValues.Rest)!;
-            var json = missing.ToJson(rest.LastRowValues == 0 ? [] : rest.BytesAt(rest.ValueCount - 1));
             rest.Undo(target.Count);
-            rest.Bytes(json);
+            rest.Bytes(missing.ToJson(cells.RestOf(row)));
         }
     }
 }

@@ -21,6 +21,8 @@ internal sealed class Truncations(TableLog log)
 
     private (byte[] Table, ChangeStamp Stamp)? _added;
 
+    public static long HashOf(ReadOnlySpan<byte> table) => (long)(SipHash.Of(table, 0) >> 65) | 1;
+
     /// <summary>Forgets all truncations, as the table is about to read its topic again.</summary>
     public static void Forget(TableLog log, TableChange change)
     {
@@ -33,6 +35,11 @@ internal sealed class Truncations(TableLog log)
     /// <summary>Notes a truncation. Only the first commit of a table may have several.</summary>
     public void Add(ReadOnlySpan<byte> table, ChangeStamp stamp)
     {
+        if (Covers(table, stamp))
+        {
+            return;
+        }
+
         var hash = HashOf(table);
         _added = (table.ToArray(), stamp);
         _known.RemoveAll(one => one.Table == hash);
@@ -40,7 +47,7 @@ internal sealed class Truncations(TableLog log)
         _known.RemoveRange(0, Math.Max(0, _known.Count - MaxTables));
     }
 
-    /// <summary>Whether a row is older than a truncation of its table.</summary>
+    /// <summary>Whether a change is older than a truncation of its table.</summary>
     public bool Covers(ReadOnlySpan<byte> table, in ChangeStamp stamp)
     {
         foreach (var known in _known)
@@ -88,8 +95,6 @@ internal sealed class Truncations(TableLog log)
 
         await RowDeletion.ApplyAsync(uploads, change, partly, token);
     }
-
-    private static long HashOf(ReadOnlySpan<byte> table) => (long)(SipHash.Of(table, 0) >> 65) | 1;
 
     private static Func<int, bool> TestOf(Rows rows, byte[] table, ChangeStamp stamp)
     {

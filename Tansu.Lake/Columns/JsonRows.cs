@@ -59,7 +59,7 @@ internal sealed class JsonRows(Rows rows, bool isForPeople = false)
         }
         catch (JsonException wrong)
         {
-            throw new InvalidDataException("a map has a key twice", wrong);
+            throw new InvalidDataException("a map has a duplicate key", wrong);
         }
     }
 

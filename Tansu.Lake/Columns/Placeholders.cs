@@ -37,10 +37,9 @@ internal sealed class Placeholders(Rows rows)
         return matches;
     }
 
-    /// <summary>The positions of the last row's columns that have a placeholder.</summary>
-    public int[] InLastRow()
+    /// <summary>Appends the positions of the last row's columns that have a placeholder.</summary>
+    public int[] InLastRow(int[] found)
     {
-        int[] found = [];
         foreach (var (position, leaf) in _candidates)
         {
             var count = leaf.LastRowValues;

@@ -97,7 +97,7 @@ internal sealed class Projection
 
     private static byte Checked(Leaf leaf, byte level) => level != Unfit
         ? level
-        : throw new InvalidDataException($"the column {leaf.Column.Name} is null or of another type than in the table");
+        : throw new InvalidDataException($"the column {leaf.Column.Name} is null or does not match the table's type");
 
     private static bool Fits(Column from, Column to) => (from.Kind, to.Kind) switch
     {

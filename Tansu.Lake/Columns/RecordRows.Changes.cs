@@ -14,13 +14,20 @@ public sealed partial class RecordRows
     internal ChangeSource Source { get; } = new();
 
     /// <summary>The number of rows so far that lack one of the source's values in its column.</summary>
-    internal int UnfitRows { get; set; }
+    internal int UnfitRows { get; private set; }
+
+    /// <summary>Whether flattened rows with a schema in the registry get Connect's logical types.</summary>
+    internal bool UsesConnectTypes { get; init; }
+
+    /// <summary>The walker of the last record and its fields' columns, if it was an event with a schema.</summary>
+    internal (ChangeWalker Walker, Binding?[] Fields)? LastEvent { get; private set; }
 
     /// <summary>The positions of the last row's columns whose values the source has left out as unchanged.</summary>
-    internal int[] FindUnchanged()
+    /// <param name="nulls">The positions of nulls that count as such.</param>
+    internal int[] FindUnchanged(int[] nulls)
     {
         _placeholders = _placeholders?.Rows == Rows ? _placeholders : new(Rows);
-        var found = _placeholders.InLastRow();
+        var found = _placeholders.InLastRow(nulls);
         if (found.Length > 0)
         {
             // The columns are fixed by the time that a previous value turns out to be missing.

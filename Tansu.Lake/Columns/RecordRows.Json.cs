@@ -83,7 +83,7 @@ public sealed partial class RecordRows
     private RowEffect AddJsonChange(in KafkaRecord record)
     {
         using var document = Parse(record.Value!.Value) ?? throw new SchemaException(
-            $"the value names no schema, and is no JSON that can be read in {Rows.MaxRowBytes >> 20} MiB");
+            $"the value has no schema id, and cannot be parsed as JSON within {Rows.MaxRowBytes >> 20} MiB");
         var change = ConnectJson.Split(document.RootElement);
         Source.Read(change.Payload);
         var effect = change.Payload.ValueKind == JsonValueKind.Null
@@ -147,7 +147,7 @@ public sealed partial class RecordRows
         else if (found.Kind != kind
             || !found.Parts.Select(part => part.Kind).SequenceEqual(parts.Select(part => part.Kind)))
         {
-            throw new LakeException($"another program has added the column {name}, which the broker needs: drop it");
+            throw new LakeException($"another writer added the column {name}, whose name is reserved: drop it");
         }
     }
 }

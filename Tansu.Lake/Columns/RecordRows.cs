@@ -66,6 +66,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             do
             {
                 _rest = null;
+                LastEvent = null;
                 effect = record switch
                 {
                     not { Value: not null, Schema: null } => AddPlanned(PlanOf(record), record),
@@ -79,7 +80,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             if (effect is RowEffect.Row or RowEffect.Delete && ReadsChanges && record.Key is null)
             {
                 throw new SchemaException(
-                    "the change event has no key: give the source's table a primary key, or set message.key.columns");
+                    "the change event has no key: add a primary key to the source table, or set message.key.columns");
             }
 
             if (effect == RowEffect.Row)
@@ -130,7 +131,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
 
         var isCut = headers < record.Headers.Length || record.Key?.Length > MaxDeadLetterPartBytes
             || record.Value?.Length > MaxDeadLetterPartBytes;
-        reason = reason[..Math.Min(reason.Length, 2000)] + (isCut ? " (this row is cut)" : "");
+        reason = reason[..Math.Min(reason.Length, 2000)] + (isCut ? " (this row is truncated)" : "");
         BeginRow(record with { Key = Cut(record.Key), Headers = record.Headers[..headers] });
         var (value, text) = (TableColumns.DeadLetters.All[^2], TableColumns.DeadLetters.All[^1]);
         foreach (var slot in Rows.Root.Parts.Where((_, position) => !_own.Contains(position)))
@@ -188,7 +189,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
         "t" => RowEffect.Truncate,
         ChangeWalker.Message => RowEffect.None,
         "" or "c" or "r" or "u" => throw new SchemaException(ChangeWalker.NoEvent),
-        _ => throw new SchemaException("the field \"op\" of the change event is none of c, r, u, d and t"),
+        _ => throw new SchemaException("the field \"op\" of the change event is not c, r, u, d or t"),
     };
 
     /// <summary>Begins a row with the columns that every table has.</summary>
@@ -240,7 +241,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             else if (record.Value is { } value)
             {
                 root.Part(0).Bytes(whole is null ? value.Span : throw new SchemaException(
-                    $"the table has {Evolution.MaxLeaves} columns, and none for values without a schema"));
+                    $"the limit of {Evolution.MaxLeaves} columns leaves no column for values without a schema"));
             }
 
             root.End();
@@ -262,6 +263,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
         }
 
         _rest = change.Rest;
+        LastEvent = (change, plan.Evolution.Fields);
         return EffectOf(change.Operation, change.HasRow);
     }
 
@@ -299,7 +301,9 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
     }
 
     private DatumWalker WalkerOf(Schema schema, object key) =>
-        ReadsChanges ? ChangeWalker.Of(schema, key, MayBeText, Source) : SchemaFormats.WalkerOf(schema, key);
+        ReadsChanges ? ChangeWalker.Of(schema, key, MayBeText, Source)
+        : UsesConnectTypes ? RowWalker.Of(schema, key, MayBeText)
+        : SchemaFormats.WalkerOf(schema, key);
 
     private Evolution EvolutionFor(DataType type) =>
         new(Rows.Columns, dialect, type.Kind == DataKind.Struct ? type.Parts : [type]);

@@ -9,15 +9,23 @@ internal sealed class RowCells(Rows rows)
     private readonly Dictionary<Leaf, (int Level, int Value)[]> _starts =
         rows.Root.Leaves.ToDictionary(leaf => leaf, leaf => StartsOf(leaf, rows.Count));
 
+    public Rows Rows => rows;
+
+    public bool IsNull(int row, int position) =>
+        LeafAt(position).Levels[_starts[LeafAt(position)][row].Level] < rows.Root.Parts[position].Level;
+
+    /// <summary>The number of values that are not null, such as the elements of a list.</summary>
+    public int ValueCount(int row, int position) => ValueCount(row, LeafAt(position));
+
     /// <summary>Whether the column at a position is neither null nor a placeholder.</summary>
-    public bool HasValue(int row, int position)
-    {
-        var slot = rows.Root.Parts[position];
-        var leaf = slot.Leaves[^1];
-        var (start, end) = (_starts[leaf][row], _starts[leaf][row + 1]);
-        return leaf.Levels[start.Level] >= slot.Level
-            && !Placeholders.Matches(leaf, start.Value, end.Value - start.Value);
-    }
+    public bool HasValue(int row, int position) => !IsNull(row, position)
+        && !Placeholders.Matches(LeafAt(position), _starts[LeafAt(position)][row].Value, ValueCount(row, position));
+
+    /// <summary>The text of <c>kafka_rest</c>; empty for none.</summary>
+    public ReadOnlySpan<byte> RestOf(int row) =>
+        rows.SlotOf(InferredValues.Rest) is Leaf leaf && ValueCount(row, leaf) > 0
+            ? leaf.BytesAt(_starts[leaf][row].Value)
+            : [];
 
     /// <summary>Copies the column at a position into the open row of other rows with the same columns.</summary>
     public void Copy(int row, int position, Rows target)
@@ -61,4 +69,8 @@ internal sealed class RowCells(Rows rows)
         starts[count] = (leaf.Levels.Length, leaf.ValueCount);
         return starts;
     }
+
+    private Leaf LeafAt(int position) => rows.Root.Parts[position].Leaves[^1];
+
+    private int ValueCount(int row, Leaf leaf) => _starts[leaf][row + 1].Value - _starts[leaf][row].Value;
 }

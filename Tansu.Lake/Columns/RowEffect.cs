@@ -12,6 +12,6 @@ public enum RowEffect
     /// <summary>The record deletes the rows of the source's table that it names.</summary>
     Truncate,
 
-    /// <summary>The record changes no row, as with a heartbeat.</summary>
+    /// <summary>The record changes no row, as with a heartbeat or an unreadable change event.</summary>
     None,
 }

@@ -136,7 +136,7 @@ public sealed class Rows
         }
         catch (SchemaException)
         {
-            throw new InvalidDataException($"the nulls of new columns need more than {MaxNullBytes >> 20} MiB");
+            throw new InvalidDataException($"filling new columns with nulls needs more than {MaxNullBytes >> 20} MiB");
         }
     }
 

@@ -124,7 +124,7 @@ internal sealed class Group : Slot
         else if (_count > 1 && Column.Kind == DataKind.Map && Leaves[0].EndsWithEqualValues(_count))
         {
             // Some readers refuse the whole file for one such map.
-            throw new SchemaException("a map has a key twice");
+            throw new SchemaException("a map has a duplicate key");
         }
     }
 

@@ -68,7 +68,7 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
             if (!metadata.Items("partitionColumns").Select(name => name.ToString())
                 .SequenceEqual(Terms.Select(term => term.Name)))
             {
-                throw new LakeException($"another program has partitioned the table at {Folder.Url}: move it away");
+                throw new LakeException($"another writer repartitioned the table at {Folder.Url}: move it aside");
             }
 
             RequireMarks(metadata["configuration"], files);
@@ -134,7 +134,7 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
             && _metadata?["configuration"].TextOrNull("delta.appendOnly") == "true")
         {
             throw new LakeException(
-                $"upserts and retention delete rows: unset delta.appendOnly of the table at {Folder.Url}");
+                $"upserts and retention delete rows: unset delta.appendOnly on the table at {Folder.Url}");
         }
 
         change.Added.FindAll(file => file.Statistics is not null)
@@ -260,14 +260,14 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
         if (files > 0 && Marks.Count == 0 && properties.TextOrNull(PartitionProperty) is not null)
         {
             throw new LakeException(
-                $"another program has dropped the broker's offsets from the table at {Folder.Url}, as Spark does with "
-                + $"{MarksExpiryProperty}: move the folder away so that the table is filled in again");
+                $"another writer removed the broker's offsets from the table at {Folder.Url}, as Spark does with "
+                + $"{MarksExpiryProperty}: move the folder aside to rebuild the table");
         }
 
         if (properties.TextOrNull(MarksExpiryProperty) is not null)
         {
             throw new LakeException(
-                $"Spark would drop the broker's offsets: unset {MarksExpiryProperty} of the table at {Folder.Url}");
+                $"Spark would drop the broker's offsets: unset {MarksExpiryProperty} on the table at {Folder.Url}");
         }
     }
 
@@ -291,8 +291,8 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
                 .Any(name => name.ToString() is not ("appendOnly" or "invariants" or VectorsFeature)))
         {
             throw new LakeException(
-                $"another program has given the table at {Folder.Url} a table feature that the broker lacks: "
-                + "drop the feature, or move the folder away so that the table is filled in again");
+                $"another writer enabled an unsupported table feature on the table at {Folder.Url}: "
+                + "drop the feature, or move the folder aside to rebuild the table");
         }
     }
 

@@ -63,8 +63,8 @@ internal sealed class Overwrites(TableFolder folder, DeltaActions actions)
             else if (commit.Any(action => (action["add"] ?? action["remove"]) is not null))
             {
                 throw new LakeException(
-                    $"another program has overwritten version {version} of the table at {folder.Url}, so rows may be "
-                    + "missing or doubled: move the folder away so that the table is filled in again");
+                    $"another writer has overwritten version {version} of the table at {folder.Url}, so rows may be "
+                    + "missing or duplicated: move the folder aside to rebuild the table");
             }
         }
 

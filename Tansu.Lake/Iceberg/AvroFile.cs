@@ -29,7 +29,7 @@ internal sealed class AvroFileReader
     {
         _blocks = file.AsSpan().StartsWith(Magic)
             ? file.AsMemory(Magic.Length)
-            : throw new InvalidDataException("a manifest is no Avro file");
+            : throw new InvalidDataException("a manifest is not an Avro file");
         var header = Header.Read(ref _blocks);
         var meta = header.Need<AvroRecord>("meta");
         Type = new(ManifestSchemas.WithKnownNames(meta.Need<string>("avro.schema")));
@@ -47,7 +47,7 @@ internal sealed class AvroFileReader
             var block = Block.Read(ref rest);
             var data = block.Need<byte[]>("sync").SequenceEqual(_sync)
                 ? Unpack(block.Need<byte[]>("data"))
-                : throw new InvalidDataException("a block of a manifest is damaged");
+                : throw new InvalidDataException("a manifest block is corrupt");
             for (var count = block.Number("count"); count > 0; count--)
             {
                 yield return Type.Read(ref data);
@@ -66,7 +66,7 @@ internal sealed class AvroFileReader
 
         return plain.WrittenCount <= MaxBlockBytes
             ? plain.WrittenMemory
-            : throw new InvalidDataException("a block of a manifest is too large");
+            : throw new InvalidDataException("a manifest block is too large");
     }
 
     private ReadOnlyMemory<byte> Unpack(byte[] bytes) => _codec switch
@@ -76,7 +76,7 @@ internal sealed class AvroFileReader
         "zstandard" => Inflate(new ZstdSharp.DecompressionStream(new MemoryStream(bytes))),
         "snappy" when bytes.Length > 4 && Snappy.GetUncompressedLength(bytes) <= MaxBlockBytes =>
             Snappy.DecompressToArray(bytes.AsSpan(..^4)),
-        _ => throw new InvalidDataException("a manifest has an unknown compression"),
+        _ => throw new InvalidDataException("a manifest uses an unknown compression codec"),
     };
 }
 

@@ -109,9 +109,9 @@ internal sealed class IcebergFiles(TableFolder folder) : IIcebergHome
         if (_versions.Listed.Find(one => one.Version == head && one.File.Path != own).File.Path is { } other)
         {
             throw new LakeException(
-                $"another program has committed {folder.UrlOf(other)}, and the broker cannot safely commit after "
+                $"another writer has committed {folder.UrlOf(other)}, and the broker cannot safely commit after "
                 + "compressed metadata: " + (_versions.BytesOf(head) is null
-                    ? "unset the table property write.metadata.compression-codec with that program"
+                    ? "unset the table property write.metadata.compression-codec with that writer"
                     : $"readers use {own} instead, so delete the compressed file and repeat its change uncompressed"));
         }
     }

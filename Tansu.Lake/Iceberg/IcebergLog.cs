@@ -349,8 +349,8 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
         if (root.Number("format-version") != 2 || !Folder.IsAt(root.Text("location")))
         {
             throw new LakeException(
-                $"the table {Folder.Name} is not of Iceberg's version 2, or its location is not {Folder.Url}: "
-                + "give the lake the URL that it had before, or drop the table so that it is filled in again");
+                $"the table {Folder.Name} does not use Iceberg format version 2, or its location is not {Folder.Url}: "
+                + "restore the previous --lake-url, or drop the table to rebuild it");
         }
 
         (_metadata, _manifests) = (new(root), null);

@@ -41,10 +41,10 @@ internal sealed class ChunkReader
         Position = fields[11].IsPresent && fields[11].Size > 0 ? fields[11].Size : fields[9].Size;
         End = fields[7].Size <= fileLength - Position
             ? Position + fields[7].Size
-            : throw Format.Damaged("a column lies beyond its end");
+            : throw Format.Damaged("a column chunk extends past the end of the file");
         if (!stored.IsReadable)
         {
-            throw Format.Unsupported($"no table has the type of its column {leaf.Column.Name}");
+            throw Format.Unsupported($"the column {leaf.Column.Name} has an unsupported type");
         }
 
         _elementLevels = new int[leaf.Depth + 1];
@@ -77,7 +77,7 @@ internal sealed class ChunkReader
             if (level > _leaf.Level || repetition > _leaf.Depth
                 || (repetition > 0 && (!_isInRow || Math.Min(level, _lastLevel) < _elementLevels[repetition])))
             {
-                throw Format.Damaged("a value has a level that it cannot have");
+                throw Format.Damaged("a value has an invalid definition or repetition level");
             }
 
             (_nextRepetition, _lastLevel, _leftInPage, _leftInChunk) = (-1, level, _leftInPage - 1, _leftInChunk - 1);
@@ -129,7 +129,7 @@ internal sealed class ChunkReader
         Pass(ahead);
         ahead = await AheadAsync(header[3].Size <= PageMemory.MaxPageBytes
             ? header[3].Size
-            : throw Format.Unsupported($"a page has more than {PageMemory.MaxPageBytes >> 20} MiB"));
+            : throw Format.Unsupported($"a page is larger than {PageMemory.MaxPageBytes >> 20} MiB"));
         Open(header, ahead.Take(header[3].Size));
         Pass(ahead);
     }
@@ -161,7 +161,7 @@ internal sealed class ChunkReader
                 Begin(page[1], page[4], repetitions, levels, _memory.Unpack(codec, rest.Rest, length, ref _buffer));
                 break;
             default:
-                throw Format.Damaged("a page has no known type");
+                throw Format.Damaged("a page has an unknown type");
         }
     }
 

@@ -42,7 +42,7 @@ internal static class Format
     /// <summary>The bits that numbers up to this one need.</summary>
     public static int WidthOf(int highest) => 32 - int.LeadingZeroCount(highest);
 
-    public static InvalidDataException Damaged(string what) => new($"the Parquet file is damaged: {what}");
+    public static InvalidDataException Damaged(string what) => new($"the Parquet file is corrupt: {what}");
 
     public static InvalidDataException Unsupported(string what) => new($"the Parquet file cannot be read: {what}");
 }

@@ -11,7 +11,7 @@ internal sealed class Input(ReadOnlyMemory<byte> bytes)
     {
         var taken = (ulong)length <= (ulong)Rest.Length
             ? Rest[..(int)length]
-            : throw Format.Damaged("a length points beyond the end of its part");
+            : throw Format.Damaged("a length exceeds the available data");
         Rest = Rest[(int)length..];
         return taken;
     }

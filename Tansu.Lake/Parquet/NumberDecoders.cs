@@ -72,7 +72,7 @@ internal sealed class DeltaDecoder
         (_miniblocks, _left, _value) = (_input.Unsigned(), _input.Unsigned(), _input.ZigZag());
         _index = _perMiniblock = perBlock is > 0 and <= 1 << 20 && _miniblocks > 0 && _miniblocks <= perBlock
             ? perBlock / _miniblocks
-            : throw Format.Damaged("a page has a wrong size of blocks");
+            : throw Format.Damaged("a page has an invalid block size");
     }
 
     /// <summary>The bytes that follow the numbers.</summary>

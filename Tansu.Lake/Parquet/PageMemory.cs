@@ -31,7 +31,7 @@ internal sealed class PageMemory : IDisposable
     {
         if (length is < 0 or > MaxPageBytes)
         {
-            throw Format.Unsupported($"a page has more than {MaxPageBytes >> 20} MiB");
+            throw Format.Unsupported($"a page is larger than {MaxPageBytes >> 20} MiB");
         }
 
         if (length > buffer.Length)
@@ -44,7 +44,7 @@ internal sealed class PageMemory : IDisposable
         {
             return length == 0 || Unpack(codec, packed, buffer.AsSpan(0, (int)length)) == length
                 ? buffer.AsMemory(0, (int)length)
-                : throw Format.Damaged("a page has another length than it says");
+                : throw Format.Damaged("a page's length does not match its header");
         }
         catch (Exception wrong) when (wrong is ZstdException or InvalidOperationException or ArgumentException)
         {

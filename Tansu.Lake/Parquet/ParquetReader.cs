@@ -27,7 +27,7 @@ public sealed class ParquetReader
         (_length, _read, _schema, _groups, RowCount) = (length, read, new(fields[2]), fields[4], fields[3].Size);
         if (_groups.Elements().Aggregate(Int128.Zero, (rows, group) => rows + group.Fields()[3].Size) != RowCount)
         {
-            throw Format.Damaged("its row groups have another number of rows than it says");
+            throw Format.Damaged("its row count does not match its row groups");
         }
     }
 
@@ -51,7 +51,7 @@ public sealed class ParquetReader
         read = Cached(read, tailStart, tail);
         return new(length, read, footerBytes <= MaxFooterBytes
             ? await read(length - TrailerBytes - footerBytes, (int)footerBytes, cancellation)
-            : throw Format.Unsupported($"its footer has more than {MaxFooterBytes >> 20} MiB"));
+            : throw Format.Unsupported($"its footer is larger than {MaxFooterBytes >> 20} MiB"));
     }
 
     /// <summary>Reads the footer of a file in memory.</summary>
@@ -173,7 +173,7 @@ public sealed class ParquetReader
         var (leaves, chunks) = (rows.Root.Leaves, list.Elements().Take(_schema.Leaves.Count + 1).ToList());
         return chunks.Count == leaves.Length
             ? [.. needed.Select(at => new ChunkReader(leaves[at], _schema.Leaves[at], chunks[at], _length, memory))]
-            : throw Format.Damaged("a row group has other columns than the schema");
+            : throw Format.Damaged("a row group's columns do not match the schema");
     }
 
     private async ValueTask<ReadRange> ReaderOfAsync(ChunkReader[] chunks, CancellationToken cancellation)

@@ -50,7 +50,7 @@ public sealed class ParquetWriter : IDisposable
     {
         if (rows.Columns != _shape.Columns)
         {
-            throw new ArgumentException("the rows have other columns than the file", nameof(rows));
+            throw new ArgumentException("the rows' columns do not match the file", nameof(rows));
         }
 
         if (rows.Count == 0)

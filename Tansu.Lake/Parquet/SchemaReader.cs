@@ -26,7 +26,7 @@ internal sealed class SchemaReader
             : throw Format.Unsupported($"its schema has more than {MaxElements} elements");
         Columns = root.Kind == DataKind.Struct && _elements.Count == 0
             ? new(root.Parts)
-            : throw Format.Damaged("its schema is no tree");
+            : throw Format.Damaged("its schema is not a tree");
     }
 
     public TableColumns Columns { get; }
@@ -93,7 +93,7 @@ internal sealed class SchemaReader
             Physical.Int64 or Physical.Double => 8,
             Physical.Int96 => 12,
             Physical.FixedLength when fields[2].Int32 > 0 => fields[2].Int32,
-            _ => throw Format.Damaged("a column has no known type"),
+            _ => throw Format.Damaged("a column has an unknown type"),
         };
         var isWhole = physical is Physical.Int32 or Physical.Int64;
         var (precision, scale) = logical == Logical.Decimal

@@ -62,7 +62,7 @@ internal sealed record ThriftValue(Thrift Type, ReadOnlyMemory<byte> Bytes)
         }
     }
 
-    private static InvalidDataException Wrong() => Format.Damaged("its metadata lacks a field, or has a wrong one");
+    private static InvalidDataException Wrong() => Format.Damaged("its metadata has a missing or invalid field");
 
     private static (long Count, Thrift Type) ListHeader(Input input)
     {

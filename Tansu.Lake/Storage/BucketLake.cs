@@ -30,7 +30,7 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
         if (!buffer.IsEmpty && buffer.Length > await RetryAsync(
             () => _client.ReadAsync(KeyOf(path), position, buffer, cancellationToken), cancellationToken))
         {
-            throw new FileNotFoundException($"{Url}/{path} is missing, or shorter than the table says.");
+            throw new FileNotFoundException($"{Url}/{path} is missing, or shorter than its recorded size.");
         }
     }
 
@@ -99,6 +99,6 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
 
     // A path may come from metadata that somebody else has written, and HTTP resolves two dots.
     private string KeyOf(string path) => path.Split('/', '\\').Contains("..")
-        ? throw new LakeException($"The table names the file {path}, which is outside of the lake.")
+        ? throw new LakeException($"The table references the file {path}, which is outside the lake.")
         : place.Prefix + path;
 }

@@ -30,7 +30,7 @@ internal sealed class DirectoryLake(string directory) : ILakeFiles, IAsyncDispos
     {
         if (!await RunAsync("Reading", path, full => OrMissing(() => Fill(full), false), cancellationToken))
         {
-            throw new FileNotFoundException($"{Url}/{path} is missing, or shorter than the table says.");
+            throw new FileNotFoundException($"{Url}/{path} is missing, or shorter than its recorded size.");
         }
 
         bool Fill(string full)
@@ -155,7 +155,7 @@ internal sealed class DirectoryLake(string directory) : ILakeFiles, IAsyncDispos
         var full = Path.GetFullPath(path, _root);
         if (!full.StartsWith(_root.TrimEnd(Path.DirectorySeparatorChar) + Path.DirectorySeparatorChar, StringComparison.Ordinal))
         {
-            throw new LakeException($"The table names the file {path}, which is outside of the lake.");
+            throw new LakeException($"The table references the file {path}, which is outside the lake.");
         }
 
         try

@@ -50,7 +50,8 @@ public sealed class LakeConnection : IAsyncDisposable
                 || (lake.StartsWith(store, StringComparison.Ordinal) && !lake.StartsWith(store + "lake", StringComparison.Ordinal)))
             {
                 throw new StoreRefusedException(
-                    $"--lake-url: {url} overlaps the cluster's store. Choose a folder beside the store, or the folder lake in it.");
+                    $"--lake-url: {url} overlaps the cluster's store. "
+                    + "Use a folder outside the store, or its subfolder 'lake'.");
             }
         }
 

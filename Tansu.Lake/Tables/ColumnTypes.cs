@@ -18,6 +18,6 @@ internal static class ColumnTypes
 
         return Array.FindIndex(known, entry => entry.Name == type) is >= 0 and var index
             ? new(id, name, known[index].Kind)
-            : throw new LakeException($"the broker cannot write a column of the type {type}: drop the column {name}");
+            : throw new LakeException($"the broker cannot write columns of type {type}: drop the column {name}");
     }
 }

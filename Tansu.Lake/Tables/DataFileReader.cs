@@ -48,7 +48,7 @@ internal sealed class DataFileReader
         if (file.HasUnknownDeletes)
         {
             throw new LakeException(
-                $"the table {log.Folder.Name} has equality deletes: compact it with the program that wrote them");
+                $"the table {log.Folder.Name} has equality deletes: compact it with the engine that wrote them");
         }
 
         var deleted = new RowSet(count);

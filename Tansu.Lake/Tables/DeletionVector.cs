@@ -104,7 +104,7 @@ internal sealed record DeletionVector(string Storage, string Place, long? Offset
             0u, (word, sign) => (word * 85) + (Z85.IndexOf(sign) is >= 0 and var at ? (uint)at : throw Damaged())))),
     ];
 
-    private static InvalidDataException Damaged() => new("a deletion vector is damaged");
+    private static InvalidDataException Damaged() => new("a deletion vector is corrupt");
 }
 
 /// <summary>Writes the deletion vectors of one commit, many to a file.</summary>

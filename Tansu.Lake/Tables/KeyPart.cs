@@ -80,7 +80,7 @@ internal readonly record struct KeyPart(
             var bytes = content.Span.Slice((block - start) * BlockBytes, BlockBytes);
             if (MemoryMarshal.Read<uint>(bytes[^sizeof(uint)..]) != ChecksumOf(bytes, block))
             {
-                throw new InvalidDataException($"{path} is damaged");
+                throw new InvalidDataException($"{path} is corrupt");
             }
         }
 

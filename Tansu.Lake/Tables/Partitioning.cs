@@ -85,9 +85,9 @@ internal sealed record PartitionTerm(string Transform, string Source)
         var term = Parse(text).Except(Bind(text, columns).Select(field => field.Term)).FirstOrDefault();
         return term is null
             ? null
-            : $"tansu.lake.partition.by names {term.Source}, "
-                + (Find(columns.All, term.Source) is null ? "which the first records lack" : "whose type does not fit")
-                + $": change the setting. Columns that fit: {string.Join(", ", term.Choices(columns.All).Take(20))}";
+            : $"tansu.lake.partition.by specifies {term.Source}, "
+                + (Find(columns.All, term.Source) is null ? "which the first records lack" : "whose type is unsuitable")
+                + $": change the setting. Suitable columns: {string.Join(", ", term.Choices(columns.All).Take(20))}";
     }
 
     /// <summary>The date of a day since 1970; null outside the years 1 to 9999.</summary>

@@ -128,6 +128,6 @@ internal sealed class TableFolder(ILakeFiles lake, string name)
 
     // The path is not shown: a signed URL is a secret.
     private LakeException Outside() => new(
-        $"the table {name} names a file outside {Url}, which the broker does not follow: "
-        + "remove that file from the table, or give the lake the URL that it had before");
+        $"the table {name} references a file outside {Url}, which the broker does not follow: "
+        + "remove that file from the table, or restore the previous --lake-url");
 }

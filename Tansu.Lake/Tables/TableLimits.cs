@@ -27,6 +27,9 @@ internal readonly record struct TableLimits(long MemoryBytes)
     /// <summary>The keys whose newest changes are certainly in memory. Up to twice as many are.</summary>
     public long RecentKeys => MemoryBytes >> 12;
 
+    /// <summary>The keys with stale rows whose repair is tracked.</summary>
+    public long StaleKeys => MemoryBytes >> 10;
+
     /// <summary>The memory of the changes that wait for their keys' previous rows.</summary>
     public long HeldBytes => MemoryBytes / 8;
 

@@ -2,7 +2,7 @@ using System.Buffers;
 
 namespace Tansu.Lake.Tables;
 
-/// <summary>A file that only brokers read. Sweeping deletes it after its epoch, unless the key index has it.</summary>
+/// <summary>A file that only brokers read. Sweeping deletes it after its epoch, unless marks lead to it.</summary>
 internal readonly record struct WorkFile(long Epoch, long Id);
 
 /// <summary>Uploads the files of one commit. Small files are under way while the next ones are made.</summary>

@@ -69,7 +69,7 @@ internal sealed class RowPile(Uploads uploads)
             var content = await uploads.Log.Folder.ReadAsync(path, token);
             return Crc32C.Compute(content) == _stored[index].Checksum
                 ? content
-                : throw new InvalidDataException($"{path} is damaged");
+                : throw new InvalidDataException($"{path} is corrupt");
         }
     }
 }

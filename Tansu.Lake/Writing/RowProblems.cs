@@ -1,3 +1,4 @@
+using Tansu.Lake.Changes;
 using Tansu.Lake.Tables;
 
 namespace Tansu.Lake.Writing;
@@ -9,17 +10,17 @@ public static class RowProblems
     private const string OnlyDeadMark = "dead-letters.only", DeadTimeMark = "dead-letters.ms";
     private const string UnfitTimeMark = "unfit-rows.ms";
 
-    /// <summary>The mark with the number of all rows that were written without one of their values.</summary>
+    /// <summary>The mark with the number of all rows that were written with a value that does not fit.</summary>
     internal const string UnfitMark = "unfit-rows";
 
-    /// <summary>The broker cannot tell when such rows are repaired, so their problem ends after a day.</summary>
+    /// <summary>An unfit value is not lost, and a keyless event names no row, so they count for a day.</summary>
     private const long ReportedMs = TimeSpan.MillisecondsPerDay;
 
     /// <summary>Whether a reported problem is about rows, and not about writing the table.</summary>
     public static bool Includes(string problem) => problem.StartsWith(Opening, StringComparison.Ordinal);
 
     /// <summary>Adds the marks to a complete commit of records.</summary>
-    internal static void Mark(TableLog log, TableChange change, TableSettings settings)
+    internal static void Mark(TableLog log, TableChange change, bool hasKeylessChanges)
     {
         var hasDead = change.Marks.ContainsKey(DeadLetters.CountMark);
         if (hasDead && log.Status.Rows == 0 && change.Added.Count == 0)
@@ -31,7 +32,7 @@ public static class RowProblems
             change.Marks[OnlyDeadMark] = 0;
         }
 
-        if (hasDead && settings.ReadsChanges)
+        if (hasKeylessChanges)
         {
             change.Marks[DeadTimeMark] = change.Time.ToUnixTimeMilliseconds();
         }
@@ -44,10 +45,10 @@ public static class RowProblems
 
     internal static string Of(TableLog log, DateTimeOffset now)
     {
-        List<string> problems = [];
+        List<string> problems = [.. StaleKeys.ProblemsOf(log)];
         var dead = log.Marks.GetValueOrDefault(DeadLetters.CountMark);
         var isOnlyDead = log.Status.Rows == 0 && log.Marks.GetValueOrDefault(OnlyDeadMark) != 0;
-        if (dead > 0 && (isOnlyDead || IsRecent(DeadTimeMark)))
+        if (dead > 0 && ((isOnlyDead && problems.Count == 0) || IsRecent(DeadTimeMark)))
         {
             problems.Add($"records became dead letters instead of rows ({dead} so far). "
                 + "The console and the dead-letter table show the reasons.");
@@ -55,7 +56,7 @@ public static class RowProblems
 
         if (IsRecent(UnfitTimeMark))
         {
-            problems.Add("rows have values that do not fit their columns, or that the source did not send "
+            problems.Add("rows have values that do not fit their columns "
                 + $"({log.Marks.GetValueOrDefault(UnfitMark)} so far). Query the rows where kafka_rest is not null.");
         }
 

@@ -124,7 +124,8 @@ public sealed class Table
             },
             cancellationToken);
 
-        Upkeep UpkeepOf(TableLog log, TableSettings settings) => new(log, settings, _clock, AreSettingsCurrentAsync);
+        Upkeep UpkeepOf(TableLog log, TableSettings settings) =>
+            new(log, settings, _clock, AreSettingsCurrentAsync) { KeptPaths = KeyNotes.PathsOf(log) };
     }
 
     /// <summary>
@@ -167,6 +168,7 @@ public sealed class Table
             {
                 await rewind.RemoveAsync(_log, change, lost, token);
                 Truncations.Forget(_log, change);
+                KeyNotes.Deleted.Forget(_log, change);
             }
 
             foreach (var (partition, offset) in restarts)
@@ -182,7 +184,7 @@ public sealed class Table
     /// <summary>Commits a writer's change, which is made only when the commit before it is complete.</summary>
     internal Task<bool> CommitAsync(
         long epoch, IReadOnlyDictionary<int, long> nextOffsets, Func<Task<TableChange>> finish,
-        CancellationToken token) =>
+        bool hasKeylessChanges, CancellationToken token) =>
         ChangeAsync(
             async () =>
             {
@@ -198,7 +200,7 @@ public sealed class Table
                 }
 
                 change.Time = _clock.GetUtcNow();
-                RowProblems.Mark(_log, change, _settings);
+                RowProblems.Mark(_log, change, hasKeylessChanges);
                 Rhythm.NoteCommit(change.Added.Count);
                 return (!_settings.IsUpsert || await AreSettingsCurrentAsync(token))
                     && await _log.CommitAsync(change, token)
@@ -231,14 +233,14 @@ public sealed class Table
                         ? log
                         : throw new LakeException(
                             $"the table at {folder.Url} does not begin with the broker's kafka_ columns: "
-                            + "move it away, or give the lake another URL");
+                            + "move it aside, or use a different --lake-url");
                 }
 
                 if (attempt == 3)
                 {
                     throw new LakeException(
-                        $"{folder.Url} holds other files, or a table of another format or catalog: "
-                        + "go back to the earlier setting, or move the folder away");
+                        $"{folder.Url} contains unrelated files, or a table of another format or catalog: "
+                        + "restore the previous setting, or move the folder aside");
                 }
             }
             catch (FileNotFoundException) when (attempt < 3)
@@ -270,7 +272,7 @@ public sealed class Table
 
     private static LakeException Damaged(TableFolder folder, Exception error) => new(
         $"the table at {folder.Url} cannot be read ({error.Message}): "
-        + "restore its files, or move the folder away so that the table is filled in again",
+        + "restore its files, or move the folder aside to rebuild the table",
         error);
 
     private async Task<bool> ChangeAsync(Func<Task<bool>> change, CancellationToken token)

@@ -15,9 +15,7 @@ public sealed class TableWriter : IDisposable
     private readonly Translator _translator;
     private readonly RecordRows _rows;
     private readonly Upserts? _upserts;
-    private readonly ChangeOrder? _order;
-    private readonly Truncations _truncations;
-    private readonly HeldChanges _held;
+    private readonly ChangeResolver _changes;
     private readonly List<DataFile> _files = [];
     private readonly Uploads _uploads;
     private readonly PartitionedFiles _output;
@@ -38,6 +36,7 @@ public sealed class TableWriter : IDisposable
     private Partitioner _partitioner;
     private DeadLetters? _deadLetters;
     private bool _hasKeys;
+    private bool _hasKeylessChanges;
     private bool _truncates;
     private bool _hasFailed;
 
@@ -49,9 +48,7 @@ public sealed class TableWriter : IDisposable
         _rows = _translator.Rows;
         (_uploads, _settings) = (new(log, _limits), settings);
         _upserts = settings.IsUpsert ? new(_uploads, _translator.Hasher) : null;
-        _order = settings.ReadsChanges ? new(log, table.NextOffsets.Keys, _limits) : null;
-        _truncations = new(log);
-        _held = new(log, _limits);
+        _changes = new(_uploads, _rows, _translator.Hasher, table.NextOffsets.Keys);
         _output = new(_uploads, number => new(_uploads, _partitions[number], _files), _upserts);
         _columns = _rows.Rows.Columns;
         _fields = PartitionTerm.Bind(_partitionBy, _columns);
@@ -65,7 +62,7 @@ public sealed class TableWriter : IDisposable
     public bool IsFull =>
         _leftOut.Count > 0
         || _truncates
-        || _held.IsFull
+        || _changes.Held.IsFull
         || _files.Count + _partitions.Count >= _limits.MostFiles
         || _upserts?.IsFull == true
         || _deadLetters?.IsFull == true;
@@ -76,13 +73,25 @@ public sealed class TableWriter : IDisposable
     /// <summary>Whether a key has one row in the whole topic. Its records must then come in their order.</summary>
     public bool IsAcrossPartitions => _translator.IsAcrossPartitions;
 
+    /// <summary>Whether the topic has only one partition, which saves work.</summary>
+    public bool HasOnePartition { get => _changes.HasOnePartition; set => _changes.HasOnePartition = value; }
+
+    /// <summary>Whether a record's key is the first with Connect's envelope, without adding the record.</summary>
+    /// <remarks>Such a key sets <see cref="IsAcrossPartitions"/>.</remarks>
+    public bool DetectEnvelope(in KafkaRecord record) => _translator.DetectEnvelope(record);
+
     /// <summary>Adds a record. The records of each partition of the topic come in the order of their offsets.</summary>
     /// <param name="record">The record, whose memory is free again when the call returns.</param>
     /// <param name="problem">The reason why the record is a dead letter, such as an unknown schema; else null.</param>
     /// <param name="cancellationToken">Abandons an upload.</param>
     public ValueTask AddAsync(KafkaRecord record, string? problem, CancellationToken cancellationToken)
     {
-        if (_leftOut.Count > 0 || IsFull)
+        if (_changes.Stale.NeedsLoading)
+        {
+            return LoadAndAddAsync(record, problem, cancellationToken);
+        }
+
+        if (IsFull)
         {
             _leftOut.TryAdd(record.Partition, record.Offset);
         }
@@ -123,15 +132,16 @@ public sealed class TableWriter : IDisposable
 
         // Empty rows free their buffers when they are cleared. Other tables need not wait for small uploads.
         _rows.Rows.Clear();
-        var heldBytes = _uploads.Bytes + (_upserts?.Keys.Count * KeyEntry.WholeBytes ?? 0);
-        if (_deadLetters is null && _held.IsEmpty
+        var heldBytes = _uploads.Bytes + _changes.NoteBytes + (_upserts?.Keys.Count * KeyEntry.WholeBytes ?? 0);
+        if (_deadLetters is null && _changes.Held.IsEmpty
             && heldBytes <= MemoryClaim.SmallBytes && _files.Count <= Overlap.Requests)
         {
             _log.Memory.Release();
         }
 
         await _uploads.FinishAsync();
-        return await _table.CommitAsync(_epoch, offsets, () => FinishAsync(cancellationToken), cancellationToken);
+        return await _table.CommitAsync(
+            _epoch, offsets, () => FinishAsync(cancellationToken), _hasKeylessChanges, cancellationToken);
     }
 
     /// <inheritdoc/>
@@ -139,6 +149,12 @@ public sealed class TableWriter : IDisposable
     {
         _output.Dispose();
         _deadLetters?.Dispose();
+    }
+
+    private async ValueTask LoadAndAddAsync(KafkaRecord record, string? problem, CancellationToken token)
+    {
+        await _changes.Stale.LoadAsync(token);
+        await AddAsync(record, problem, token);
     }
 
     private string? TryAdd(in KafkaRecord record, string? problem)
@@ -152,9 +168,24 @@ public sealed class TableWriter : IDisposable
         }
 
         _hasKeys |= key is not null;
-        if (effect == RowEffect.None
-            || (_upserts is not null && key is { } own && TrySetAside(record, own.Span, effect, bytesBefore)))
+        if (effect == RowEffect.None)
         {
+            if (reason is not null)
+            {
+                NoteDeadChange(record, key, mayBeBatch: problem is not null);
+            }
+
+            return reason;
+        }
+
+        long? rowBytes = effect == RowEffect.Row ? _rows.Rows.Bytes - bytesBefore : null;
+        if (_upserts is not null && key is { } own && _changes.TrySetAside(record, own.Span, rowBytes, _upserts))
+        {
+            if (effect == RowEffect.Row)
+            {
+                _labels.Add(new(-1, 0));
+            }
+
             return reason;
         }
 
@@ -167,74 +198,35 @@ public sealed class TableWriter : IDisposable
         return reason;
     }
 
-    private ChangeStamp StampOf(in KafkaRecord record) => new(
-        record.Partition,
-        Math.Max(0, record.TimestampMs),
-        _rows.Source.Position,
-        _rows.Source.CommitMs,
-        _rows.Source.EmitNs);
+    private void NoteDeadChange(in KafkaRecord record, ReadOnlyMemory<byte>? key, bool mayBeBatch)
+    {
+        if (key is { } bytes)
+        {
+            _changes.AddDeadLetter(record, bytes.Span);
+        }
+        else if (mayBeBatch)
+        {
+            _changes.Stale.AddUntracked();
+        }
+        else
+        {
+            _hasKeylessChanges = true;
+        }
+    }
 
     /// <summary>A truncation has a commit of its own, so that it only removes stored rows.</summary>
     private void Truncate(in KafkaRecord record)
     {
         // A first commit without rows would lack the columns of its partitioning, so it continues.
-        var mayHaveRows = _log.Columns is not null || _partitions.Count > 0 || !_held.IsEmpty;
+        var mayHaveRows = _log.Columns is not null || _partitions.Count > 0 || !_changes.Held.IsEmpty;
         if (mayHaveRows && _hasKeys)
         {
             _leftOut[record.Partition] = record.Offset;
             return;
         }
 
-        _truncations.Add(_rows.Source.TableName(), StampOf(record));
+        _changes.Truncate(record);
         _truncates = mayHaveRows;
-    }
-
-    /// <summary>Drops an outdated change, or holds one that depends on its key's previous row.</summary>
-    private bool TrySetAside(in KafkaRecord record, ReadOnlySpan<byte> key, RowEffect effect, long bytesBefore)
-    {
-        var (isRow, isTombstone) = (effect == RowEffect.Row, record.Value is null);
-        var hasFields = _settings.ReadsChanges || _settings.Infers || record.Schema is not null;
-        var unchanged = isRow && hasFields ? _rows.FindUnchanged() : [];
-        if (_order is null && unchanged.Length == 0 && _held.IsEmpty)
-        {
-            return false;
-        }
-
-        var (hash, stamp) = (_translator.Hasher.Of(record.Partition, key), StampOf(record));
-        var recency = isRow && _truncations.Covers(_rows.Source.TableName(), stamp)
-            ? Recency.Outdated
-            : _order?.Judge(hash, stamp, isTombstone) ?? Recency.Newest;
-        if (recency == Recency.Newest && unchanged.Length == 0 && !_held.Contains(hash))
-        {
-            return false;
-        }
-
-        if (isRow)
-        {
-            _labels.Add(new(-1, 0));
-        }
-
-        if (recency == Recency.Outdated)
-        {
-            return true;
-        }
-
-        if (!_held.Contains(hash))
-        {
-            _upserts!.Delete(record.Partition, key);
-            _upserts.NeedsPrevious ??= _held.Contains;
-        }
-
-        if (isRow)
-        {
-            _held.AddRow(hash, stamp, _rows.Rows, _rows.Rows.Bytes - bytesBefore, unchanged);
-        }
-        else
-        {
-            _held.AddDelete(hash, stamp, isTombstone);
-        }
-
-        return true;
     }
 
     private string? PlaceLastRow()
@@ -255,7 +247,7 @@ public sealed class TableWriter : IDisposable
         _labels.Add(new(number < 0 ? -1 : _earlierPartitions + number, _upserts?.NextOrder() ?? 0));
         if (number < 0)
         {
-            return "the table is partitioned by a time outside the years 1 to 9999";
+            return "the row's partition time is outside the years 1 to 9999";
         }
 
         if (_earlierPartitions + number == _partitions.Count)
@@ -277,7 +269,7 @@ public sealed class TableWriter : IDisposable
         var hadFailed = _hasFailed;
         _hasFailed = true;
         await (_upserts?.Keys.IsFull == true ? _upserts.Keys.SpillAsync(token) : Task.CompletedTask);
-        _held.TakeFrom(_rows.Rows);
+        _changes.Held.TakeFrom(_rows.Rows);
         await _output.WriteAsync(_rows.Rows, _labels, isLast, token);
         _hasFailed = hadFailed;
     }
@@ -287,12 +279,16 @@ public sealed class TableWriter : IDisposable
     {
         using var output =
             new PartitionedFiles(_uploads, number => new(_uploads, _partitions[number], change.Added), null);
-        await foreach (var row in _held.ResolveAsync(previous, token))
+        await foreach (var row in _changes.ResolveAsync(previous, token))
         {
-            row.AddTo(_rows);
+            if (!row.AddTo(_rows.Rows))
+            {
+                _changes.Stale.AddLastRow(_rows.Rows, _translator.Hasher);
+            }
+
             if (PlaceLastRow() is { } reason)
             {
-                throw new LakeException($"{reason}: delete the rows with such times that another program has written");
+                throw new LakeException($"{reason}: another writer added such rows, so delete them");
             }
 
             if (_rows.Rows.Bytes >= _limits.GroupBytes)
@@ -314,9 +310,7 @@ public sealed class TableWriter : IDisposable
             AddsVectors = _settings.AddsDeletionVectors,
         };
         change.Added.AddRange(_files);
-        _translator.Mark(change);
-        _order?.Mark(change);
-        await _truncations.ApplyAsync(_uploads, change, token);
+        await _changes.ApplyAsync(change, token);
         await (_deadLetters?.StageAsync(_log, change, token) ?? Task.CompletedTask);
         _log.Memory.Exit();
         await (_upserts?.ApplyAsync(change, token) ?? Task.CompletedTask);
@@ -325,6 +319,8 @@ public sealed class TableWriter : IDisposable
             await WriteHeldAsync(previous, change, token);
         }
 
+        _translator.Mark(change);
+        await _changes.Stale.StoreAsync(change, token);
         await _uploads.FinishAsync();
         if (_rows.UnfitRows > 0)
         {

@@ -19,6 +19,12 @@ internal sealed class Translator
     /// <summary>The start of the marks with <see cref="KeyForms.Codes"/>.</summary>
     private const string FormMark = "key-form.";
 
+    /// <summary>The mark of tables in which a key had Connect's envelope.</summary>
+    private const string EnvelopesMark = "key-envelopes";
+
+    /// <summary>The mark of tables with <see cref="RecordRows.UsesConnectTypes"/>. Those of 0.3.0 lack it.</summary>
+    private const string TypesMark = "connect-types";
+
     private const long ByBytes = 0, ByFields = 1, ByFieldsOfChanges = 2;
 
     private readonly TableSettings _settings;
@@ -42,8 +48,8 @@ internal sealed class Translator
         if (settings.ReadsChanges != (_identity == ByFieldsOfChanges))
         {
             throw new LakeException(
-                $"the table at {log!.Folder.Url} was begun {(settings.ReadsChanges ? "without" : "with")} "
-                + "tansu.lake.mode=cdc: go back to that, or move the folder away so that the table is filled in again");
+                $"the table at {log!.Folder.Url} was created {(settings.ReadsChanges ? "without" : "with")} "
+                + "tansu.lake.mode=cdc: restore the previous mode, or move the folder aside to rebuild the table");
         }
 
         _marks = log?.Marks ?? [];
@@ -55,12 +61,13 @@ internal sealed class Translator
             }
         }
 
-        Hasher = new(IsAcrossPartitions ? _keys.Forms : null);
+        Hasher = new(_keys, IsByFields) { OpensEnvelopes = _marks.GetValueOrDefault(EnvelopesMark) != 0 };
         Rows = new(log?.Columns ?? TableColumns.Initial, dialect, settings.ValuesAreBytes)
         {
             IsUpsert = settings.IsUpsert,
             Infers = settings.Infers,
             ReadsChanges = settings.ReadsChanges,
+            UsesConnectTypes = _isFirst || _marks.ContainsKey(TypesMark),
         };
     }
 
@@ -69,17 +76,29 @@ internal sealed class Translator
     public KeyHasher Hasher { get; }
 
     /// <summary>Whether a key has one row in the whole topic, and not one in each partition.</summary>
-    public bool IsAcrossPartitions => _identity != ByBytes;
+    public bool IsAcrossPartitions => IsByFields || Hasher.OpensEnvelopes;
 
-    /// <summary>Translates a record. A dead letter deletes its key's row, which is no longer the newest.</summary>
+    private bool IsByFields => _identity != ByBytes;
+
+    /// <summary>Switches to matching envelopes by their fields at the first such key, and then returns true.</summary>
+    public bool DetectEnvelope(in KafkaRecord record)
+    {
+        var isFirst = !IsAcrossPartitions && _settings is { IsUpsert: true, Infers: true }
+            && record.Key is { } key && _keys.OfEnvelope(key.Span) is not null;
+        Hasher.OpensEnvelopes |= isFirst;
+        return isFirst;
+    }
+
+    /// <summary>Translates a record. A dead letter deletes its key's row, except among change events.</summary>
     /// <returns>The effect, the value of <c>kafka_key</c>, and the reason if the record is a dead letter.</returns>
     public (RowEffect Effect, ReadOnlyMemory<byte>? Key, string? Reason) Add(KafkaRecord record, string? problem)
     {
-        if (IsAcrossPartitions && FieldsOf(record) is { } fields)
+        if (IsByFields && FieldsOf(record) is { } fields)
         {
             record = record with { Key = fields };
         }
 
+        DetectEnvelope(record);
         if (_settings.ReadsChanges)
         {
             Rows.Source.Clear();
@@ -92,9 +111,12 @@ internal sealed class Translator
             problem ??= Rows.Translate(record, out effect);
         }
 
-        return _settings.IsUpsert && record.Key is null && effect is RowEffect.Row or RowEffect.Delete
-            ? (RowEffect.Delete, null, problem ?? "the record has no key, which a table in upsert mode needs")
-            : (effect, record.Key, problem);
+        if (_settings.IsUpsert && record.Key is null && effect is RowEffect.Row or RowEffect.Delete)
+        {
+            problem ??= "the record has no key, which upsert mode requires";
+        }
+
+        return (problem is not null && _settings.ReadsChanges ? RowEffect.None : effect, record.Key, problem);
     }
 
     /// <summary>Refuses to begin a table with a mistyped partitioning, which Delta would keep for ever.</summary>
@@ -111,7 +133,17 @@ internal sealed class Translator
     /// <summary>Notes how the table finds its rows.</summary>
     public void Mark(TableChange change)
     {
-        if (_isFirst && IsAcrossPartitions)
+        if (_isFirst)
+        {
+            change.Marks[TypesMark] = 1;
+        }
+
+        if (Hasher.OpensEnvelopes)
+        {
+            change.Marks[EnvelopesMark] = 1;
+        }
+
+        if (_isFirst && IsByFields)
         {
             change.Marks[IdentityMark] = _identity;
         }

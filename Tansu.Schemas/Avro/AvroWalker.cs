@@ -76,7 +76,10 @@ internal sealed class AvroWalker : DatumWalker
                 _path.Add(type);
                 var fields = Array.ConvertAll(type.Fields, field => NodeOf(field.Name, field.Type, depth + 1));
                 _path.Remove(type);
-                return new(name, DataKind.Struct, type, fields);
+                return new(name, DataKind.Struct, type, fields)
+                {
+                    Connect = ConnectType.Of(type.Source, "connect.name"),
+                };
             case AvroKind.Array when MayNest(1, depth):
                 return new(name, DataKind.List, type, NodeOf("element", type.Parts[0], depth + 1));
             case AvroKind.Map when MayNest(2, depth):

@@ -21,6 +21,7 @@ public sealed class ChangeWalker : DatumWalker
     private readonly string _defaultOperation = "";
     private readonly DatumWalker _events;
     private readonly Envelope _envelope;
+    private readonly Presence _before = new();
 
     private ChangeWalker(DatumWalker events, Func<string, bool> mayBeText, ChangeSource? source = null)
     {
@@ -37,6 +38,14 @@ public sealed class ChangeWalker : DatumWalker
         _events = events;
         var row = after < 0 ? new DataType("after", DataKind.Struct) : fields[after];
         var others = Array.ConvertAll(fields, one => source?.SinkOf(one) ?? UnusedSink.Instance);
+        ArraysWithoutPlaceholder =
+            [.. row.Parts.Index().Where(one => LacksPlaceholder(one.Item)).Select(one => one.Index)];
+        if (ArraysWithoutPlaceholder.Count > 0
+            && Array.FindIndex(fields, one => one.Name == "before") is >= 0 and var before)
+        {
+            others[before] = _before;
+        }
+
         _envelope = new(after, operation, LogicalValues.OfParts(row, mayBeText), others);
     }
 
@@ -48,6 +57,12 @@ public sealed class ChangeWalker : DatumWalker
 
     /// <summary>Whether the last event had a row.</summary>
     public bool HasRow => _envelope.Row.HasBegun;
+
+    /// <summary>The indexes of the row's arrays whose unchanged TOAST values Debezium sends as null.</summary>
+    public List<int> ArraysWithoutPlaceholder { get; }
+
+    /// <summary>Whether the last event had a row <c>before</c>. Only known for rows with such arrays.</summary>
+    public bool HasOldRow => _before.HasBegun;
 
     /// <summary>The values of the last row that do not fit their columns.</summary>
     public RestValues Rest => _envelope.Row.Rest;
@@ -71,8 +86,27 @@ public sealed class ChangeWalker : DatumWalker
     private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
     {
         (_envelope.Row.Target, _envelope.Row.HasBegun, _envelope.Operation) = (sink, false, _defaultOperation);
+        _before.HasBegun = false;
         Rest.Clear();
         _events.Walk(datum, isFramed, _envelope);
+    }
+
+    private static bool LacksPlaceholder(DataType type) => type is { Kind: DataKind.List, Parts: [var item] }
+        && item is not
+        {
+            Kind: DataKind.Int or DataKind.Long or DataKind.Text or DataKind.Bytes or DataKind.Date,
+            Connect: null or
+            {
+                IsShort: false,
+                Name: "" or "io.debezium.data.Json" or "io.debezium.data.Uuid" or LogicalValues.Debezium + "Date",
+            },
+        };
+
+    private sealed class Presence : UnusedSink
+    {
+        public bool HasBegun { get; set; }
+
+        public override void Begin() => HasBegun = true;
     }
 
     /// <summary>The sink of a whole event, which also takes the text of <c>op</c>.</summary>

@@ -20,6 +20,9 @@ public sealed class KeyFields
     /// <summary>The schema of the last key, or the bytes of its part <c>schema</c>, with its fields.</summary>
     private (object? Schema, Dictionary<string, DataType>? Fields) _last;
 
+    /// <summary>The last envelope up to its payload, with its schema's name and fields.</summary>
+    private (byte[]? Start, string Name, Dictionary<string, DataType>? Fields) _envelope;
+
     /// <summary>The forms in which the table spells its keys.</summary>
     public KeyForms Forms { get; } = new();
 
@@ -35,6 +38,22 @@ public sealed class KeyFields
         var (schema, payload) = ConnectJson.Split(document.RootElement);
         var fields = schema.ValueKind == JsonValueKind.Object ? FieldsOf(schema) : null;
         return Encoding.UTF8.GetBytes(TextOf(payload, fields, quotesLongs: false));
+    }
+
+    /// <summary>The schema's name and the fields of a key in Connect's envelope; null for any other key.</summary>
+    /// <remarks>The name keeps the keys of several source tables apart.</remarks>
+    public byte[]? OfEnvelope(ReadOnlySpan<byte> key)
+    {
+        if (key is not ([.., (byte)'}'] and { Length: <= MaxBytes })
+            || !((_envelope.Start is { } start && key.StartsWith(start)) || TryLearnEnvelope(key)))
+        {
+            return null;
+        }
+
+        using var payload = PlainJson.Parse(key[_envelope.Start!.Length..^1].ToArray());
+        return payload is null
+            ? null
+            : Encoding.UTF8.GetBytes(_envelope.Name + TextOf(payload.RootElement, _envelope.Fields, false));
     }
 
     /// <summary>The fields of a key that names its schema; null if it does not fit.</summary>
@@ -67,6 +86,20 @@ public sealed class KeyFields
         }
     }
 
+    private bool TryLearnEnvelope(ReadOnlySpan<byte> key)
+    {
+        var bytes = key.StartsWith("{\"schema\""u8) ? key.ToArray() : null;
+        using var document = bytes is null ? null : PlainJson.Parse(bytes);
+        if (document is null || ConnectJson.Split(document.RootElement) is not { HasStructSchema: true } envelope
+            || !bytes.AsSpan().Overlaps(JsonMarshal.GetRawUtf8Value(envelope.Payload), out var length))
+        {
+            return false;
+        }
+
+        _envelope = (key[..length].ToArray(), ConnectType.WordOf(envelope.Schema, "name"), FieldsOf(envelope.Schema));
+        return true;
+    }
+
     private Dictionary<string, DataType>? FieldsOf(Schema schema) => _last.Schema == schema
         ? _last.Fields
         : Remember(schema, (schema as AvroSchema)?.NewWalker() ?? (schema as JsonSchema)?.NewConnectWalker());
@@ -95,7 +128,7 @@ public sealed class KeyFields
     private string TextOf(JsonProperty member, Dictionary<string, DataType>? fields, bool quotesLongs)
     {
         var name = JsonText.Decode(JsonMarshal.GetRawUtf8PropertyName(member));
-        var quoted = JsonText.Quote(new(), name).ToString();
+        var quoted = JsonText.Quote(name);
         var respelled = fields?.GetValueOrDefault(name) is { } type ? Forms.Respell(quoted, type, member.Value) : null;
         return $"{quoted}:{respelled ?? TextOf(member.Value, null, quotesLongs)}";
     }

@@ -39,12 +39,10 @@ internal readonly record struct KeyForm(KeyEncoding Kind, short Scale = 0)
     public static KeyForm? Of(DataType type, JsonElement value) => (type.Connect?.Name, type) switch
     {
         (Debezium + "ZonedTimestamp", _) => new(KeyEncoding.Instant),
-        (Debezium + "Date" or LogicalValues.Connect + "Date", _) or (_, AvroNode { Kind: DataKind.Date }) =>
-            new(KeyEncoding.Days),
-        (Debezium + "Time" or Debezium + "Timestamp", _) => new(KeyEncoding.Count, 3),
-        (LogicalValues.Connect + "Time" or LogicalValues.Connect + "Timestamp", _) => new(KeyEncoding.Count, 3),
-        (Debezium + "MicroTime" or Debezium + "MicroTimestamp", _) => new(KeyEncoding.Count, 6),
-        (Debezium + "NanoTime" or Debezium + "NanoTimestamp", _) => new(KeyEncoding.Count, NanoScale),
+        var (name, _) when UnitOf(name) is var (kind, unitNanos) => kind == DataKind.Date
+            ? new(KeyEncoding.Days)
+            : new(KeyEncoding.Count, (short)(unitNanos == Milli ? 3 : unitNanos == Micro ? 6 : NanoScale)),
+        (_, AvroNode { Kind: DataKind.Date }) => new(KeyEncoding.Days),
         (_, AvroNode { Kind: DataKind.Time or DataKind.Timestamp or DataKind.LocalTimestamp, Unit: var unit }) =>
             new(KeyEncoding.Count, (short)(unit == 0 ? NanoScale : unit == 1 ? 6 : 3)),
         (_, AvroNode { Source.Logical: { Kind: LogicalKind.Decimal, Size: null } number }) =>
@@ -78,8 +76,6 @@ internal readonly record struct KeyForm(KeyEncoding Kind, short Scale = 0)
             ? target.Write(exact, scale) ?? $$"""{"exact":"{{exact}}"}"""
             : null;
     }
-
-    private static string Quoted(string text) => JsonText.Quote(new(), text).ToString();
 
     private string? Read(JsonElement value) => (Kind, value.ValueKind) switch
     {
@@ -116,9 +112,9 @@ internal readonly record struct KeyForm(KeyEncoding Kind, short Scale = 0)
             KeyEncoding.Base64 or KeyEncoding.Latin1 => TextOf(units),
             KeyEncoding.VariableBase64 or KeyEncoding.VariableLatin1 =>
                 $$"""{"scale":{{scale}},"value":{{TextOf(units)}}}""",
-            KeyEncoding.Text => Quoted(exact),
+            KeyEncoding.Text => JsonText.Quote(exact),
             KeyEncoding.Instant when Written.TimestampText(Int128.CreateSaturating(units)) is { } time =>
-                Quoted(time + "Z"),
+                JsonText.Quote(time + "Z"),
             _ => null,
         };
     }
@@ -130,7 +126,8 @@ internal readonly record struct KeyForm(KeyEncoding Kind, short Scale = 0)
             var text => Base64.IsValid(text) ? Convert.FromBase64String(text) : [],
         };
 
-    private string TextOf(BigInteger units) => Quoted(Kind is KeyEncoding.Latin1 or KeyEncoding.VariableLatin1
-        ? Encoding.Latin1.GetString(units.ToByteArray(isBigEndian: true))
-        : Convert.ToBase64String(units.ToByteArray(isBigEndian: true)));
+    private string TextOf(BigInteger units) => JsonText.Quote(
+        Kind is KeyEncoding.Latin1 or KeyEncoding.VariableLatin1
+            ? Encoding.Latin1.GetString(units.ToByteArray(isBigEndian: true))
+            : Convert.ToBase64String(units.ToByteArray(isBigEndian: true)));
 }

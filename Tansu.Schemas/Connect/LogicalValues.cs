@@ -13,7 +13,7 @@ namespace Tansu.Schemas.Connect;
 internal class LogicalValues(DataType type, params LogicalValues[] parts) : ValueSink
 {
     public const string Debezium = "io.debezium.time.", Connect = "org.apache.kafka.connect.data.";
-    private const long Milli = 1_000_000, Micro = 1000, Nano = 1;
+    public const long Milli = 1_000_000, Micro = 1000, Nano = 1;
 
     private LogicalValues? _parent;
     private int _elements;
@@ -43,6 +43,20 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
         Array.ForEach(inner, part => part._parent = whole);
         return whole;
     }
+
+    // A time is a long: PostgreSQL has 24:00, and MySQL has negative times and longer ones.
+    public static (DataKind, long)? UnitOf(string? name) => name switch
+    {
+        Debezium + "Date" or Connect + "Date" => (DataKind.Date, Micro),
+        Debezium + "Time" or Connect + "Time" => (DataKind.Long, Milli),
+        Debezium + "MicroTime" => (DataKind.Long, Micro),
+        Debezium + "NanoTime" => (DataKind.Long, Nano),
+        Debezium + "Timestamp" => (DataKind.LocalTimestamp, Milli),
+        Debezium + "MicroTimestamp" => (DataKind.LocalTimestamp, Micro),
+        Debezium + "NanoTimestamp" => (DataKind.LocalTimestamp, Nano),
+        Connect + "Timestamp" => (DataKind.Timestamp, Milli),
+        _ => null,
+    };
 
     public override void Null() => Target.Null();
 
@@ -115,28 +129,12 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
         _ => new(source),
     };
 
-    // A time is a long: PostgreSQL has 24:00, and MySQL has negative times and longer ones.
-    private static (DataKind, long)? UnitOf(string? name) => name switch
-    {
-        Debezium + "Date" or Connect + "Date" => (DataKind.Date, Micro),
-        Debezium + "Time" or Connect + "Time" => (DataKind.Long, Milli),
-        Debezium + "NanoTime" => (DataKind.Long, Nano),
-        Debezium + "Timestamp" => (DataKind.LocalTimestamp, Milli),
-        Debezium + "MicroTimestamp" => (DataKind.LocalTimestamp, Micro),
-        Debezium + "NanoTimestamp" => (DataKind.LocalTimestamp, Nano),
-        Connect + "Timestamp" => (DataKind.Timestamp, Milli),
-        _ => null,
-    };
-
     /// <summary>A decimal has all digits, so that a wider column at the source stays the same column.</summary>
     private static DataType DecimalOf(string name, int scale) =>
         new(name, DataKind.Decimal) { Precision = Decimals.MaxPrecision, Scale = Math.Max(0, scale) };
 
-    private static byte[] Quoted(ReadOnlySpan<byte> utf8)
-    {
-        var text = Encoding.UTF8.GetString(utf8);
-        return Encoding.UTF8.GetBytes(JsonText.Quote(new(), text).ToString());
-    }
+    private static byte[] Quoted(ReadOnlySpan<byte> utf8) =>
+        Encoding.UTF8.GetBytes(JsonText.Quote(Encoding.UTF8.GetString(utf8)));
 
     /// <summary>Decodes base64. Any other text goes to the rest, and gives null.</summary>
     private byte[]? DecodeOrKeep(ReadOnlySpan<byte> text)

@@ -1,20 +1,26 @@
 using System.Text.Json;
+using Tansu.Schemas.Formats;
 using Tansu.Schemas.Json;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Connect;
 
-/// <summary>Hands the whole payload of a <see cref="ConnectJson"/> to a sink, with its logical types.</summary>
+/// <summary>Hands a row from Kafka Connect, such as a flattened event, to a sink, with its logical types.</summary>
 public sealed class RowWalker : DatumWalker
 {
-    private readonly JsonWalker _payloads;
+    private readonly DatumWalker _payloads;
     private readonly LogicalValues _row;
 
     /// <summary>Takes the same arguments as a <see cref="ChangeWalker"/>.</summary>
     /// <exception cref="SchemaException">The schema is no valid struct.</exception>
     public RowWalker(JsonElement schema, Func<string, bool> mayBeText)
+        : this(new JsonWalker(schema), mayBeText)
     {
-        _payloads = new(schema);
+    }
+
+    private RowWalker(DatumWalker payloads, Func<string, bool> mayBeText)
+    {
+        _payloads = payloads;
         _row = _payloads.Type.Kind == DataKind.Struct
             ? LogicalValues.OfParts(_payloads.Type, mayBeText)
             : throw new SchemaException("the \"schema\" field does not describe a struct");
@@ -25,6 +31,19 @@ public sealed class RowWalker : DatumWalker
 
     /// <summary>The values of the last row that do not fit their columns.</summary>
     public RestValues Rest => _row.Rest;
+
+    /// <summary>Like <see cref="SchemaFormats.WalkerOf"/>, but applies Connect's types if the schema has any.</summary>
+    public static DatumWalker Of(Schema schema, object key, Func<string, bool> mayBeText)
+    {
+        var plain = SchemaFormats.WalkerOf(schema, key);
+        var noted = schema is JsonSchema json ? json.NewConnectWalker() : plain;
+        return noted.Type.Kind == DataKind.Struct && HasLogicalType(noted.Type)
+            ? new RowWalker(noted, mayBeText)
+            : plain;
+
+        static bool HasLogicalType(DataType type) =>
+            type.Connect is { IsShort: false } || type.Parts.Any(HasLogicalType);
+    }
 
     private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
     {

@@ -100,6 +100,9 @@ internal static class JsonText
         }
     }
 
+    /// <summary>A text as a JSON string.</summary>
+    public static string Quote(string text) => Quote(new(), text).ToString();
+
     /// <summary>Appends a string with its quotes.</summary>
     public static StringBuilder Quote(StringBuilder text, ReadOnlySpan<char> rest)
     {

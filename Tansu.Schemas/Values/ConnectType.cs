@@ -14,6 +14,9 @@ internal sealed record ConnectType(string Name, bool IsBytes, int Scale)
     /// <summary>The digits of the source's decimal column; 0 if unknown.</summary>
     public int Precision { get; init; }
 
+    /// <summary>Whether the values are integers of 16 bits.</summary>
+    public bool IsShort { get; init; }
+
     public bool IsDecimal => Name == "org.apache.kafka.connect.data.Decimal";
 
     /// <summary>Reads the notes in the definition of a type; null if it has none.</summary>
@@ -22,11 +25,15 @@ internal sealed record ConnectType(string Name, bool IsBytes, int Scale)
     /// <param name="prefix">The start of the names of the properties <c>type</c> and <c>parameters</c>.</param>
     public static ConnectType? Of(JsonElement type, string nameKey, string prefix = "connect.")
     {
-        var (name, isBytes) = (WordOf(type, nameKey), WordOf(type, prefix + "type") == "bytes");
+        var (name, literal) = (WordOf(type, nameKey), WordOf(type, prefix + "type"));
         var parameters = MemberOf(type, prefix + "parameters");
-        return isBytes || name.StartsWith("io.debezium.", StringComparison.Ordinal)
+        return literal is "bytes" or "int16" || name.StartsWith("io.debezium.", StringComparison.Ordinal)
             || name.StartsWith("org.apache.kafka.connect.", StringComparison.Ordinal)
-            ? new(name, isBytes, NumberOf("scale")) { Precision = NumberOf("connect.decimal.precision") }
+            ? new(name, literal == "bytes", NumberOf("scale"))
+            {
+                Precision = NumberOf("connect.decimal.precision"),
+                IsShort = literal == "int16",
+            }
             : null;
 
         int NumberOf(string key) =>

@@ -24,6 +24,6 @@ public class DataType(string name, DataKind kind, params DataType[] parts)
     /// <summary>Whether the text is JSON, which stands for a value that no other kind can hold.</summary>
     public bool IsJson { get; init; }
 
-    /// <summary>The notes of Kafka Connect on the type, which only change events heed.</summary>
+    /// <summary>The notes of Kafka Connect on the type, which only rows from Kafka Connect heed.</summary>
     internal ConnectType? Connect { get; set; }
 }

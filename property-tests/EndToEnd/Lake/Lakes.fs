@@ -223,7 +223,10 @@ let private bucket =
         mock.Rule <- fun _ -> S3Mock.Refuse(403, "AccessDenied")
         tool bootstrap "topic create t --config tansu.lake=iceberg --config tansu.lake.commit.ms=100"
         broker.Connect().Produce 1
-        statusWhen bootstrap "t" (says "The log of broker 1 says why") |> ignore
+
+        statusWhen bootstrap "t" (says "See the log of broker 1 for the cause")
+        |> ignore
+
         mock.Rule <- fun _ -> S3Mock.Serve
 
         // The problem goes only after the upkeep, which is the turn's last request.

@@ -263,17 +263,17 @@ let private hostile = [
         for (schema, datum), reason in
             [
                 (after "'string'", hex "02FF"), "field x: a string is not UTF-8"
-                (after "'int'", hex ""), "field x: the datum ends too early"
+                (after "'int'", hex ""), "field x: the datum is truncated"
                 (after "'int'", hex "0000"), "1 bytes follow the end of the datum"
-                (after (decimalOf 2), hex "0264"), "field x: the number has more digits than its column"
+                (after (decimalOf 2), hex "0264"), "field x: the number has more digits than its column allows"
                 (after "{'type':'long','logicalType':'timestamp-millis'}", hex "FEFFFFFFFFFFFFFFFF01"),
                 "field x: the timestamp is not within the years 1 to 9999"
-                (after "{'type':'map','values':'int'}", hex "0402610202610400"), "field x: a map has a key twice"
+                (after "{'type':'map','values':'int'}", hex "0402610202610400"), "field x: a map has a duplicate key"
                 (after (arrayOf "'null'"), hex "FEFFFFFFFFFFFFFF7F00"),
-                "field x.element: the datum has too many values that take no bytes"
-                json "'type':'integer'" "{'x':1e19}", "field x: the integer has over 64 bits"
+                "field x.element: the datum has too many zero-length values"
+                json "'type':'integer'" "{'x':1e19}", "field x: the integer exceeds 64 bits"
                 json "'type':'string','format':'date'" "{'x':'soon'}",
-                "field x: the string is no date or time as in RFC 3339"
+                "field x: the string is not an RFC 3339 date or time"
                 (schemaOf "PROTOBUF" "syntax = 'proto2'; message M { optional string x = 1; }",
                  [| 0uy; 10uy; 1uy; 255uy |]),
                 "field x: a string is not UTF-8"
@@ -301,7 +301,7 @@ let private hostile = [
         let letters = RecordRows(TableColumns.DeadLetters, Dialect.Iceberg)
         letters.AddDeadLetter(&huge, "why")
         Expect.equal (letters.Rows.ValuesOf(9).Bytes(0).Length) (4 <<< 20) "the value"
-        Expect.equal (letters.Rows.ValuesOf(10).Item 0) (box "why (this row is cut)") "the reason"
+        Expect.equal (letters.Rows.ValuesOf(10).Item 0) (box "why (this row is truncated)") "the reason"
     }
 
     test "changed data give a row or a reason, and the rows survive a file" {

@@ -3,6 +3,7 @@ module Tansu.PropertyTests.Lake.ChangeRig
 
 open System
 open System.Collections.Generic
+open System.Text.Json.Nodes
 open Expecto
 open Tansu.Lake
 open Tansu.Lake.Columns
@@ -10,9 +11,9 @@ open Tansu.PropertyTests.Lake.MemoryLake
 open Tansu.PropertyTests.Lake.TableRig
 
 /// A record whose JSON has single quotes.
-type Change = { Partition: int; TimeMs: int64; Key: string; Value: string }
+type Change = { Partition: int; TimeMs: int64; Key: string; Value: string; Headers: string list }
 
-let keyed (id: int) value = { Partition = 0; TimeMs = 1000L; Key = $"{{'id':{id}}}"; Value = value }
+let keyed (id: int) value = { Partition = 0; TimeMs = 1000L; Key = $"{{'id':{id}}}"; Value = value; Headers = [] }
 
 /// An event without a schema.
 let event (op: string) id (row: string) =
@@ -32,6 +33,29 @@ let typed fields id row =
 let decimalOf (precision: int) (scale: int) =
     "'bytes','name':'org.apache.kafka.connect.data.Decimal',"
     + $"'parameters':{{'scale':'{scale}','connect.decimal.precision':'{precision}'}}"
+
+/// Reads the records that the real Debezium has sent for the statements in their file.
+let recordedEvents () =
+    let path =
+        $"{Tansu.PropertyTests.Machine.repository}/property-tests/Lake/Tables/debezium-events.json"
+
+    let file = JsonNode.Parse(IO.File.ReadAllText path)
+
+    let textOf (envelope: JsonNode) =
+        if isNull envelope then
+            null
+        else
+            envelope["schema"] <- file["schemas"].[int envelope["schema"]].DeepClone()
+            envelope.ToJsonString()
+
+    [
+        for record in file["records"].AsArray() ->
+            {
+                keyed 0 (textOf record["value"]) with
+                    Key = textOf record["key"]
+                    Headers = [ for name in record["headers"].AsArray() -> string name ]
+            }
+    ]
 
 let private bytes text =
     if isNull text then
@@ -73,12 +97,17 @@ type Feed(kind, ?readsChanges: bool) =
             for one in changes do
                 let offset = ends.GetValueOrDefault one.Partition
                 ends[one.Partition] <- offset + 1L
-                KafkaRecord(one.Partition, offset, one.TimeMs, bytes one.Key, bytes one.Value, ReadOnlyMemory.Empty)
+
+                let headers = [|
+                    for name in one.Headers -> Tansu.Codec.Records.RecordHeader((bytesOf name).Value, Nullable())
+                |]
+
+                KafkaRecord(one.Partition, offset, one.TimeMs, bytes one.Key, bytes one.Value, ReadOnlyMemory headers)
         ]
 
     /// The sorted rows, with bars between the values of some columns.
     member _.Rows(columns: string) =
-        let textOf (value: Text.Json.Nodes.JsonNode) =
+        let textOf (value: JsonNode) =
             (string value).Replace('"', ''') |> String.filter (Char.IsWhiteSpace >> not)
 
         List.sort [

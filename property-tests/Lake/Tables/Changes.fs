@@ -180,6 +180,26 @@ let tests =
                 let found = if isNull row["v"] then "" else row["v"].ToJsonString()
                 Expect.equal (found, string row["kafka_rest"], rows.UnfitRows) (value, quoted rest, 1) "the row")
 
+        forTables "flattened rows in the registry's formats get logical types, except in a table of 0.3.0" (fun kind ->
+            let name = "'io.debezium.time.Timestamp'"
+
+            for schema in
+                [
+                    avro [ "v", $"{{'type':'long','connect.name':{name}}}" ]
+                    schemaOf "JSON" ("{'type':'object','properties':{'v':{'type':'integer','title':" + name + "}}}")
+                ] do
+                let lake, record = Lake(), eventOf schema (datumOf schema "{'v':5}")
+
+                for _ in 1..2 do
+                    Expect.isTrue (Writer(lake, kind, settingsOf kind true).Commit [ record, null ]) "the commit"
+                    Expect.equal (column "v" (rowsOf lake kind "orders")) [ 5000L ] "the microseconds"
+
+                let old =
+                    RecordRows(TableColumns.Initial, Dialect.Iceberg, UsesConnectTypes = false)
+
+                Expect.isNull (tryAdd old record) "the reason"
+                expectValues old.Rows [ "{'v':5}" ])
+
         testCase "the unused parts of an event cannot fail it" (fun () ->
             let row =
                 "{'type':'record','name':'V','fields':[{'name':'v','type':{'type':'int','logicalType':'date'}}]}"
@@ -291,7 +311,7 @@ let tests =
 
                 Expect.hasLength (rowsOf lake kind "orders") expected "the rows")
 
-        forTables "deletions, tombstones, dead letters and truncations remove rows" (fun kind ->
+        forTables "deletions, tombstones and truncations remove rows, and dead letters do not" (fun kind ->
             let lake = Lake()
             let writer = Writer(lake, kind, settingsFor kind "day")
 
@@ -311,7 +331,7 @@ let tests =
 
             Expect.equal
                 (after (List.mapi (fun offset (key, value) -> change 1 offset key value) others))
-                [ 4L; 30L ]
+                [ 2L; 4L; 30L ]
                 "another partition"
 
             Expect.equal writer.Table.Status.DeadLetters 2L "the events without a row or a key"
@@ -322,7 +342,7 @@ let tests =
                 change 0 7 "4" (inserted "7")
             ]
 
-            for expected in [ [ 4L; 5L; 30L ]; []; [ 7L ] ] do
+            for expected in [ [ 2L; 4L; 5L; 30L ]; []; [ 7L ] ] do
                 Expect.equal
                     (after (List.skip (int writer.Table.NextOffsets[0] - 5) last))
                     expected
@@ -332,7 +352,7 @@ let tests =
 
             Expect.stringContains
                 (refusalOf (fun () -> other.Commit []))
-                "begun with tansu.lake.mode=cdc"
+                "created with tansu.lake.mode=cdc"
                 "another mode")
 
         forTables "a partitioned table begins although its first event truncates" (fun kind ->
@@ -363,7 +383,11 @@ let tests =
             Expect.hasLength (filesOf lake Delta "orders") 2 "the files")
 
         forTables "a partitioning without its column is refused before anything is written" (fun kind ->
-            for by, reason in [ "w", "names w, which the first records lack"; "day(v)", "type does not fit" ] do
+            for by, reason in
+                [
+                    "w", "specifies w, which the first records lack"
+                    "day(v)", "type is unsuitable"
+                ] do
                 let lake = Lake()
                 let writer = Writer(lake, kind, settingsFor kind by)
                 Expect.stringContains (refusalOf (fun () -> writer.Commit [ change 0 0 "k" (inserted "1") ])) reason by

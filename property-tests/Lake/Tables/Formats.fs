@@ -145,7 +145,7 @@ let tests =
                 let requests = ResizeArray()
                 let writer = Writer(lake, kind, settingsOf kind false, requests.Add)
                 let refusal = refusalOf writer.Maintain
-                Expect.stringContains refusal "names a file outside" "the refusal"
+                Expect.stringContains refusal "references a file outside" "the refusal"
                 Expect.isFalse (String.Join(' ', refusal, String.Concat requests).Contains "secret") "the requests"
 
             for url in outside do

@@ -204,7 +204,7 @@ let private ofDelta = [
         topic.Commit [ 1 ]
         let content = topic.Lake[List.exactlyOne (pathsWith "deletion_vector_" topic.Lake)]
         content[content.Length - 6] <- 9uy
-        Expect.stringContains (refusalOf (fun () -> topic.Commit [ 2 ])) "deletion vector is damaged" "the refusal")
+        Expect.stringContains (refusalOf (fun () -> topic.Commit [ 2 ])) "deletion vector is corrupt" "the refusal")
 
     testCase "deletion vectors are read as lists, bits and ranges" (fun () ->
         let read (content: byte[]) =
@@ -247,7 +247,7 @@ let private ofDelta = [
                 "\"configuration\":{",
                 "\"configuration\":{\"delta.setTransactionRetentionDuration\":\"1 day\",",
                 "unset"
-                "\"txn\"", "\"gone\"", "move the folder away"
+                "\"txn\"", "\"gone\"", "move the folder aside"
             ] do
             let topic = Topic Delta
             topic.Commit [ 1 ]

@@ -42,7 +42,7 @@ let tests =
                 feed.Send [ typed [ "v", decimalOf 65 30 ] 1 "{'v':150000000}" ]
                 Expect.equal (feed.Rows "v,kafka_rest") [ expected ] "the row")
 
-        forFormats "dead letters and unfit values are a problem for a day, or while the table is empty" (fun kind ->
+        forFormats "keyless events and unfit values are a problem for a day, or while the table is empty" (fun kind ->
             let feed = Feed kind
 
             let problemAfter (hours: float) changes =
@@ -50,9 +50,13 @@ let tests =
                 feed.Lake.Clock.Now <- feed.Lake.Clock.Now.AddHours hours
                 feed.Table.RowProblem
 
-            Expect.isMatch (problemAfter 99.0 [ keyed 1 "{}" ]) "dead letters.*1 so far" "an empty table"
+            Expect.isMatch
+                (problemAfter 99.0 [ { keyed 1 "{}" with Key = null } ])
+                "dead letters.*1 so far"
+                "an empty table"
+
             Expect.isEmpty (problemAfter 0.0 [ event "c" 1 "{'v':1}" ]) "with a row"
-            let both = [ keyed 2 "{}"; typed [ "v", "'int32'" ] 1 "{'v':'x'}" ]
+            let both = [ { keyed 2 "{}" with Key = null }; typed [ "v", "'int32'" ] 1 "{'v':'x'}" ]
             Expect.isMatch (problemAfter 23.0 both) "2 so far.*1 so far.*kafka_rest" "within a day"
             Expect.isEmpty (problemAfter 2.0 [ event "d" 1 "null" ]) "after a day")
 
@@ -96,10 +100,33 @@ let tests =
                     "'2024-01-01T00:00:00Z'",
                     "'2024-01-01T00:00:00.0Z'"
                 ] do
-                let feed = Feed kind
-                feed.Send [ withKey before old 1 ]
-                feed.Send [ withKey after same 2; withKey after other 3 ]
-                Expect.equal (feed.Rows "v") [ "2"; "3" ] $"{old} as {same}")
+                for readsChanges in [ true; false ] do
+                    let feed = Feed(kind, readsChanges)
+
+                    let change partition keyType id value =
+                        let whole = { withKey keyType id value with Partition = partition }
+
+                        if readsChanges then
+                            whole
+                        else
+                            { whole with Value = $"{{'v':{value}}}" }
+
+                    feed.Send [ change 0 before old 1 ]
+                    feed.Send [ change 1 after same 2; change 0 after other 3 ]
+                    Expect.equal (feed.Rows "v") [ "2"; "3" ] $"{old} as {same}")
+
+        forFormats "flattened keys of different source tables stay apart" (fun kind ->
+            let feed = Feed(kind, false)
+
+            feed.Send [
+                for name in [ "eu"; "us" ] do
+                    let key =
+                        (enveloped [ "id", "'int32'" ] "{'id':1}").Replace("'fields'", $"'name':'{name}.Key','fields'")
+
+                    { keyed 1 $"{{'v':'{name}'}}" with Key = key }
+            ]
+
+            Expect.equal (feed.Rows "v") [ "eu"; "us" ] "the rows")
 
         forFormats "rows that were indexed by a timestamp's spelling are still matched" (fun kind ->
             let feed = Feed kind
@@ -121,7 +148,7 @@ let tests =
                     "a late change", [ first; { from 0 "u" 1 2 "'lsn':40,'ts_ms':40" 40 with TimeMs = 2000L } ], "1"
                     "a replay", [ first; from 0 "u" 1 2 "'lsn':40,'ts_ms':40" 60 ], "1"
                     "a late snapshot", [ first; from 0 "r" 1 2 "'lsn':40,'ts_ms':60" 40 ], "1"
-                    "a late delete", [ first; from 0 "d" 1 2 "'lsn':40" 40; { keyed 1 null with TimeMs = 900L } ], "1"
+                    "a late delete", [ first; from 0 "d" 1 2 "'lsn':40" 40; { keyed 1 null with TimeMs = 2000L } ], "1"
                     "a slow clock", [ first; from 0 "u" 1 2 "'lsn':60,'ts_ms':60" 40 ], "2"
                     "a failover", [ first; from 0 "u" 1 2 "'lsn':7,'ts_ms':60" 60 ], "2"
                     "one partition", [ first; from 1 "u" 1 2 "'lsn':40,'ts_ms':40" 40 ], "2"
@@ -129,6 +156,68 @@ let tests =
                     "no position", [ first; { event "u" 1 "{'v':2}" with TimeMs = 900L } ], "1"
                 ] do
                 expectAfter kind "v" changes [ expected ] name)
+
+        forFormats "an older change in another partition does not revive a deleted row" (fun kind ->
+            let at partition op lsn =
+                from partition op 1 lsn $"'lsn':{lsn}" 0
+
+            let deleted = [ at 0 "c" 1; at 1 "d" 5; { keyed 1 null with Partition = 1 } ]
+            expectAfter kind "v" (deleted @ [ at 0 "d" 2; at 0 "c" 3 ]) [] "older changes"
+            expectAfter kind "v" (deleted @ [ from 1 "d" 2 0 "'lsn':9" 0; at 0 "c" 6 ]) [ "6" ] "a newer change"
+            expectAfter kind "v" [ at 0 "c" 1; at 1 "t" 5; at 2 "t" 2; at 0 "c" 3 ] [] "two truncations")
+
+        forFormats "an unreadable event leaves its row, and is a problem until the row is repaired" (fun kind ->
+            let feed = Feed kind
+            feed.Send [ for id in 1..3 -> event "c" id "{'v':'old'}" ]
+            feed.Send [ for id in 1..4 -> keyed id "?" ]
+            feed.Lake.Clock.Now <- feed.Lake.Clock.Now.AddDays 9.0
+            Expect.isTrue (wait (feed.Table.MaintainAsync none)) "the sweep"
+            Expect.equal (feed.Rows "v") [ "old"; "old"; "old" ] "the rows"
+
+            for change, expected in
+                [
+                    event "u" 1 $"{{'v':'{placeholder}'}}", "count: 4, first at partition 0, offset 3"
+                    event "u" 1 "{'v':'new'}", "count: 3, first at partition 0, offset 4"
+                    keyed 2 null, "count: 2,"
+                    from 0 "t" 0 0 "" 0, "^$"
+                ] do
+                feed.Send [ change ]
+                Expect.isMatch feed.Table.RowProblem expected "the problem")
+
+        forFormats "stale rows stay a problem if they are too many, or their list is corrupt" (fun kind ->
+            for count, corrupts in [ 129, false; 1, true ] do
+                let feed = Feed kind
+                feed.Send [ for id in 1..count -> keyed id "?" ]
+
+                for path in List.ofSeq feed.Lake.Paths do
+                    if corrupts && path.Contains "_tansu_work" then
+                        feed.Lake[path] <- Array.rev feed.Lake[path]
+
+                feed.Send [ for id in 1..count -> event "c" id "{'v':1}" ]
+                Expect.stringContains feed.Table.RowProblem "cannot be tracked (count: 1)" "the problem")
+
+        forFormats "recorded events of Debezium give the source's rows, and report an omitted array" (fun kind ->
+            let events, columns =
+                recordedEvents (), "price,born,paid,body,scores,stock,kafka_rest"
+
+            let large, report =
+                "[" + String.concat "," (List.replicate 260 "1") + "]", $"{{'/scores':'{placeholder}'}}"
+
+            let rowsWith (scores: string) =
+                List.sort [
+                    $"-0.01|-1|253402300799999999|{String('x', 2100)}|||"
+                    $"-0.01||||{scores}||{report}"
+                    "3.00|||||7|"
+                ]
+
+            // The last three records change the key of the row with the large array.
+            expectAfter kind columns events[.. events.Length - 4] (rowsWith large) "the array is kept"
+            expectAfter kind columns events (rowsWith "") "a new key has no previous array"
+            let moved = List.last events
+            let update = { moved with Value = moved.Value.Replace("\"op\":\"c\"", "'op':'u'"); Headers = [] }
+            expectAfter kind columns (events @ [ update ]) (rowsWith "") "the report outlasts an update"
+            let full = { update with Value = update.Value.Replace("\"before\":null", "'before':{}") }
+            expectAfter kind "kafka_rest" (events @ [ full ]) [ ""; ""; "" ] "a full identity makes the null certain")
 
         forFormats "a truncation removes only the older rows of its own table" (fun kind ->
             let at partition op lsn (table: string) =
@@ -205,7 +294,11 @@ let tests =
             feed.Send [ event "c" 1 "{'v':'deleted'}" ]
             feed.Send [ event "d" 1 "null"; event "c" 1 $"{{'v':'{placeholder}','l':[]}}" ]
             Expect.equal (feed.Rows "v,kafka_rest") [ $"|{{'/l':[],'/v':'{placeholder}'}}" ] "the row"
-            Expect.stringContains feed.Table.RowProblem "1 so far" "the problem")
+            Expect.stringContains feed.Table.RowProblem "did not send them (count: 1," "the problem"
+            feed.Send [ event "u" 1 $"{{'v':'{placeholder}'}}" ]
+            Expect.stringContains feed.Table.RowProblem "count: 1, first at partition 0, offset 3" "still missing"
+            feed.Send [ event "u" 1 "{'v':'sent'}" ]
+            Expect.isEmpty feed.Table.RowProblem "after the repair")
 
         forFormats "random updates with TOAST values give the source's rows, with or without the envelope" (fun kind ->
             for readsChanges in [ true; false ] do
