@@ -68,7 +68,12 @@ let tests =
             GroupFeatures.tests
             GroupMixing.tests
             JavaClients.tests
-            testList "real applications" [ ConnectWorkers.tests; MirrorMakers.tests; FlinkJobs.tests ]
+            testList "real applications" [
+                ConnectWorkers.tests
+                MirrorMakers.tests
+                FlinkJobs.tests
+                DebeziumTables.tests
+            ]
             Lane.clients Transactions.tests
             Lane.clients TransactionReaders.tests
             Pipeline.tests

@@ -12,7 +12,7 @@ open Tansu.PropertyTests.EndToEnd.JavaProcess
 open Tansu.PropertyTests.EndToEnd.PipelineWorker
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
-let private workerSettings (bootstrap: string) (url: string) = [
+let workerSettings (bootstrap: string) (url: string) = [
     yield! fromGuide "Worker"
     "bootstrap.servers", bootstrap
     "listeners", url

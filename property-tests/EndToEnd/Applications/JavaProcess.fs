@@ -77,6 +77,8 @@ type JavaProcess(directory: string, classPath: string, arguments: string list) =
     /// Waits for a successful exit.
     member this.Finish() =
         Expect.isTrue (running.WaitForExit javaPatience && running.ExitCode = 0) this.Log
+        // Only a wait without a limit also waits for the last lines.
+        running.WaitForExit()
 
     interface IDisposable with
         member _.Dispose() = kill ()

@@ -1,20 +1,15 @@
-/// Plain JSON and change events as tables of real brokers, judged by PostgreSQL and by other programs' readers.
+/// Plain JSON and change events as tables of real brokers, judged by other programs' readers.
 module Tansu.PropertyTests.EndToEnd.TheirData
 
 open System
 open System.IO
 open System.Text
-open System.Text.Json
-open System.Text.Json.Nodes
 open Confluent.Kafka
 open Expecto
-open Tansu.Schemas
-open Tansu.Schemas.Formats
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.EndToEnd.RealBroker
-open Tansu.PropertyTests.Stores
 
 let private words (line: string) = List.ofArray (line.Split ' ')
 let private quoted (text: string) = text.Replace(''', '"')
@@ -67,210 +62,6 @@ let private sendJson bootstrap (topic: string) (values: string list) =
     send bootstrap [
         for value in values -> TopicPartition(topic, Partition 0), Message(Value = utf8 (quoted value))
     ]
-
-/// A trigger notes each change, with the values that Debezium's connector documents for these types.
-let private source =
-    """
-    create table items (id int primary key, name text, price numeric(12, 2), born date, seen timestamp, paid timestamptz);
-    create table changes (number serial, id bigint, event jsonb);
-    create function literal(item items) returns jsonb language sql as $$
-        select case when item.id is not null then to_jsonb(item) || jsonb_build_object(
-            'born', item.born - date '1970-01-01',
-            'seen', (extract(epoch from item.seen) * 1000000)::bigint,
-            'paid', to_char(item.paid at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')) end $$;
-    create function note() returns trigger language plpgsql as $$ begin
-        insert into changes (id, event) values (coalesce(new.id, old.id), jsonb_build_object(
-            'before', literal(old), 'after', literal(new), 'op', translate(left(tg_op, 1), 'IUD', 'cud')));
-        return null;
-    end $$;
-    create trigger noting after insert or update or delete on items for each row execute function note();
-    """
-
-let private someChanges =
-    """
-    insert into items
-        select id, 'größe "' || md5(random()::text), random() * 2000 - 1000, date '1960-01-01' + (random() * 30000)::int,
-            timestamp '1960-01-01' + random() * interval '80 years', now() - random() * interval '9 years'
-        from generate_series(1, 300) id where random() < 0.4 on conflict do nothing;
-    update items set price = price + 0.01, name = case when random() < 0.8 then '東京' || id end where random() < 0.3;
-    delete from items where random() < 0.2;
-    """
-
-let private sourceRows =
-    """
-    select string_agg(array_to_string(array[id::text, name, price::text, born::text,
-        to_char(seen, 'YYYY-MM-DD HH24:MI:SS.US'), to_char(paid at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS.US'),
-        stock::text], '|', 'null'), E'\n') from items
-    """
-
-/// Each column's name, with its type for Avro and for Connect's JSON.
-let private columnsOf isAltered = [
-    if isAltered then
-        "id", "'long'", "'int64'"
-    else
-        "id", "'int'", "'int32'"
-    "name", "'string'", "'string'"
-    "price",
-    "'bytes','logicalType':'decimal','precision':12,'scale':2",
-    "'bytes','name':'org.apache.kafka.connect.data.Decimal','parameters':{'scale':'2'}"
-    for name, avro, json, logical in
-        [
-            "born", "int", "int32", "Date"
-            "seen", "long", "int64", "MicroTimestamp"
-            "paid", "string", "string", "ZonedTimestamp"
-        ] do
-        name, $"'{avro}','connect.name':'io.debezium.time.{logical}'", $"'{json}','name':'io.debezium.time.{logical}'"
-    if isAltered then
-        "stock", "'int'", "'int32'"
-]
-
-/// The schemas of the key and of the value.
-let private avroSchemas (columns: (string * string * string) list) =
-    let record name (fields: string list) =
-        "{'type':'record','name':'"
-        + name
-        + "','fields':["
-        + String.concat "," fields
-        + "]}"
-
-    let field name kind =
-        "{'name':'" + name + "','default':null,'type':['null'," + kind + "]}"
-
-    let fields = [ for name, kind, _ in columns -> field name ("{'type':" + kind + "}") ]
-
-    let event = [
-        field "before" (record "Value" fields)
-        field "after" "'Value'"
-        field "op" "'string'"
-    ]
-
-    List.map quoted [ record "Key" [ fields.Head ]; record "Envelope" event ]
-
-let private connectSchemas (columns: (string * string * string) list) =
-    let record (fields: string list) =
-        "'struct','fields':[" + String.concat "," fields + "]"
-
-    let field name kind =
-        "{'field':'" + name + "','optional':true,'type':" + kind + "}"
-
-    let fields = [ for name, _, kind in columns -> field name kind ]
-
-    let event = [
-        field "before" (record fields)
-        field "after" (record fields)
-        field "op" "'string'"
-    ]
-
-    [
-        for parts in [ [ fields.Head ]; event ] -> quoted ("{'type':" + record parts + "}")
-    ]
-
-/// Registers a schema for the Avro topics, and returns its serializer. The registry counts its ids from 1.
-let private serializer (scratch: Scratch) (broker: RealBroker) (id: int) (part: string) (text: string) =
-    let path = $"{scratch.Path}/schema.avsc"
-    File.WriteAllText(path, text)
-
-    for format, _, _ in formats do
-        Lakes.tool broker.Bootstrap $"schema register avro-{format}-{part} {path} --registry {broker.Registry}"
-
-    let schema = SchemaFormats.Parse("AVRO", text, [||])
-    fun (json: string) -> Framing.Write(id, schema.Encode(JsonElement.Parse json, true))
-
-/// The records of a change. Every second deletion has a tombstone.
-let private recordsOf (change: JsonNode) partitions (topic: string) (writers: (string -> byte[]) list) = [
-    let id, number = change["id"].GetValue<int>(), change["number"].GetValue<int64>()
-    let hasTombstone = string (change["event"]["op"]) = "d" && number % 2L = 0L
-    let headers = Headers()
-
-    // The records of a late table must not all fit into the memory in which partitions are merged.
-    if topic.StartsWith "late" then
-        headers.Add("filling", Array.zeroCreate 8000)
-
-    for value in
-        writers.[1](change["event"].ToJsonString())
-        :: (if hasTombstone then [ null ] else []) do
-        TopicPartition(topic, Partition(id % partitions)),
-        Message(
-            Key = writers.Head("{\"id\":" + string id + "}"),
-            Value = value,
-            Headers = headers,
-            Timestamp = Timestamp(1_700_000_000_000L + number, TimestampType.CreateTime)
-        )
-]
-
-let private equalsPostgres () =
-    needReaders ()
-    let postgres = PostgresServer.shared.Value
-    let database = postgres.NewDatabase().Result
-    let execute sql = postgres.Execute(database, sql).Wait()
-
-    let ask sql =
-        postgres.Scalar<string>(database, sql).Result
-
-    execute source
-    use scratch = new Scratch()
-    let lake = $"{scratch.Path}/lake"
-
-    let flags =
-        words $"--lake-url file://{lake} --schema-registry-listener-url tcp://127.0.0.1:0 --link-url tcp://127.0.0.1:0"
-
-    use brokers =
-        new Brokers.Brokers(2, scratch.Path, postgres.Url(postgres.NewDatabase().Result), [], flags)
-
-    let tool = Lakes.tool brokers.Bootstrap
-    let random = Random(int Check.seed)
-
-    // The late tables begin at the end, and so meet the records of a key in two partitions at once.
-    let names = [ "avro"; "json"; "late" ]
-
-    let topics =
-        String.concat " " [
-            for name, (format, _, _) in List.allPairs names formats -> $"{name}-{format}"
-        ]
-
-    tool
-        $"topic create {topics} -p 3 --config retention.ms=-1 --config tansu.lake.mode=cdc --config tansu.lake.commit.ms=100"
-
-    for format, _, _ in formats do
-        tool $"topic alter avro-{format} json-{format} --config tansu.lake={format}"
-
-    for isAltered, partitions, keyId in [ false, 3, 1; true, 4, 3 ] do
-        if isAltered then
-            execute
-                "alter table items add stock int, alter id type bigint; update items set stock = id where id % 3 = 0"
-
-            tool $"topic alter {topics} --partitions 4 --yes"
-
-        let columns = columnsOf isAltered
-
-        let avro =
-            List.map3 (serializer scratch brokers[0]) [ keyId; keyId + 1 ] [ "key"; "value" ] (avroSchemas columns)
-
-        let json = [
-            for schema in connectSchemas columns ->
-                fun data -> utf8 ("{\"schema\":" + schema + ",\"payload\":" + data + "}")
-        ]
-
-        for round in 0..1 do
-            execute $"select setseed({random.Next 1000} / 1000.0); {someChanges}"
-
-            let changes =
-                ask
-                    "with taken as (delete from changes returning *) select json_agg(taken order by number)::text from taken"
-
-            send brokers.Bootstrap [
-                for change in JsonNode.Parse(changes).AsArray() do
-                    for name, (format, _, _) in List.allPairs names formats do
-                        yield! recordsOf change partitions $"{name}-{format}" (if name = "avro" then avro else json)
-            ]
-
-            if round = 0 then
-                brokers.KillAndRestart(keyId / 2)
-
-    for format, _, _ in formats do
-        tool $"topic alter late-{format} --config tansu.lake={format}"
-
-    expectRows brokers.Bootstrap lake names "id,name,price,born,seen,paid,stock" (lines (ask sourceRows))
 
 let private inferredAndPartitioned () =
     needReaders ()
@@ -366,16 +157,13 @@ let private preview () =
     Expect.isLessThan ((Running.at "rows.0.all" inferred).GetArrayLength()) 5000 "a long list is cut"
     Expect.equal (Running.number "rows.1.all.0" inferred) 7L "the list after it"
     Expect.equal (Running.text "rows.1.at" inferred) "2030-01-01T00:00:00Z" "a timestamp"
-    Expect.stringEnds (Running.text "problems.0" inferred) "Columns that fit: kafka_timestamp, at" "the partitioning"
+    Expect.stringEnds (Running.text "problems.0" inferred) "Suitable columns: kafka_timestamp, at" "the partitioning"
     Expect.equal (Running.number "deadLetters" (show " --config tansu.lake.mode=cdc")) 2L "no change events"
     Expect.stringContains (refusal "lake preview t --config tansu.lake.mode=cbc") "upsert, cdc" "a wrong setting"
     Expect.stringContains (refusal "lake preview u") "does not exist" "a wrong topic"
 
 let tests =
     testList "tables of JSON and change events" [
-        testCase
-            "change events give PostgreSQL's rows, through killed brokers, new columns and new partitions"
-            equalsPostgres
         testCase "readers find inferred columns, and partition values of any length and script" inferredAndPartitioned
         testCase "readers find the rows of large tables of change events after an undelete" largeAndReturning
         testCase "a preview shows columns, rows and problems without a lake" preview
