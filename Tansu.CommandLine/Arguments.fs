@@ -31,7 +31,7 @@ type internal VerifyArgument =
         member argument.Usage =
             match argument with
             | Storage_Engine _ ->
-                $"The store to check. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
+                $"The store to check, which can also be given as an argument. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
             | Data_Store _ -> $"A data store to check too. [environment: {BrokerFlags.DataStore.Variable}]"
             | Rounds _ ->
                 $"The number of rounds. In each, several writers race to append the same entry, and exactly one must win. [default: {Verification.DefaultRounds}]"

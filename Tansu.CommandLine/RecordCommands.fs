@@ -227,7 +227,7 @@ module internal RecordCommands =
                 flag
                     "--storage-engine"
                     "url"
-                    $"The store. A file:// store can be opened only while no broker runs on it. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
+                    $"The store, which can also be given as an argument. A file:// store can be opened only while no broker runs on it. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
                 flag
                     "--log"
                     "name"
@@ -248,7 +248,7 @@ module internal RecordCommands =
                 flag
                     "--storage-engine"
                     "url"
-                    $"The store. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
+                    $"The store, which can also be given as an argument. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
                 flag
                     "--data-store"
                     "url"

@@ -8,7 +8,7 @@ namespace Tansu.Engine.Standby;
 public sealed class RecordedStandby
 {
     /// <summary>The remedy for <see cref="Problem"/>.</summary>
-    public const string Remedy = "Restart the broker with --standby-store, or run `tansu standby detach`.";
+    public const string Remedy = "Restart the broker with --standby-store, or run `tansu standby detach --execute`.";
 
     /// <summary>The interval at which a broker checks whether another one has detached the standby.</summary>
     private static readonly TimeSpan RecheckEvery = TimeSpan.FromSeconds(15);

@@ -100,7 +100,7 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         await using var copy = await PlanAsync(request, stop);
         var plan = _plan = copy.Plan;
         output.Line(
-            $"Plan: {(IsFork ? "fork" : "restore")} {plan.From}, as of {Moment(plan.MomentMs)}, into {plan.To}");
+            $"Plan: {(IsFork ? "fork" : "copy")} {plan.From}, as of {Moment(plan.MomentMs)}, into {plan.To}");
         output.Line($"  topics {plan.Topics}, groups {plan.Groups}, users {plan.Users}, schemas {plan.Schemas}, "
             + $"size {SizeOf(plan.RecordBytes)}, to copy {SizeOf(plan.BytesToCopy)}");
         if (task.ForkKeptMs is { } keptMs)
@@ -116,7 +116,7 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
 
         if (plan.ReplacedMomentMs is { } replacedMs)
         {
-            output.Line($"  this replaces the copy as of {Moment(replacedMs)}, which is lost");
+            output.Line($"  this replaces the copy as of {Moment(replacedMs)}");
         }
 
         if (await agreesAsync())
@@ -174,8 +174,9 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
             ? $"When you are done, run `tansu fork release {Quoted(StoreUrl.ToKeep(task.SourceUrl))} {_forkId}`."
             : "To refresh this backup, rerun the same command. That works until a broker is started on the copy.");
         var password = plan.To.StartsWith("postgres", StringComparison.Ordinal) ? ", with PGPASSWORD set" : "";
+        var start = IsFork ? "Start" : "To use the copy as a cluster instead, start";
         output.Line(
-            $"Start a broker on it{password}. If this host already runs a broker, add a different --listener-url:");
+            $"{start} a broker on it{password}. If this host already runs a broker, add a different --listener-url:");
         output.Line($"  tansu --storage-engine {Quoted(plan.To)}");
 
         static string Quoted(string url) =>

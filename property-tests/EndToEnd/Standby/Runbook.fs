@@ -62,14 +62,14 @@ let private disk =
         let operator = Operator scene
         operator.Follow "Setup" |> ignore
         operator.CrashAfter "one"
-        Expect.stringContains (operator.Follow "A drill") "recovery point" "the drill"
+        Expect.stringContains (operator.Follow "Run a drill") "recovery point" "the drill"
 
         operator.Type "rm -r /srv/tansu/data" |> ignore
-        operator.Follow "A lost disk" |> ignore
+        operator.Follow "Replace a lost disk" |> ignore
         Expect.equal (valuesAt operator.Broker) [ "one" ] "after the failover"
 
         Expect.stringContains
-            (operator.Follow "The way back")
+            (operator.Follow "Switch back")
             "s3://test/west/tansu is now the standby"
             "the switchover"
 
@@ -85,22 +85,22 @@ let private disk =
         operator.Type(List.head (linesOf "Setup")) |> ignore
         Waiting.until "the divergence is reported" (fun () -> operator.Broker.Process.Log.Contains "diverged")
         operator.Broker.Process.Terminate() |> ignore
-        operator.Follow "A restored snapshot" |> ignore
+        operator.Follow "Recover after a snapshot restore" |> ignore
         awaitStandby operator.Broker
         Expect.equal (valuesAt operator.Broker) [ "one"; "two"; "three" ] "nothing is lost")
 
 let private region =
     inScene "a lost region, and its return" (fun scene ->
         let operator = Operator scene
-        operator.Type(List.last (linesOf "A lost region")) |> ignore
+        operator.Type(List.last (linesOf "Promote the standby")) |> ignore
         operator.CrashAfter "one"
         scene.Away [ "east", 0 ]
-        operator.Follow "A lost region" |> ignore
+        operator.Follow "Promote the standby" |> ignore
         send operator.Broker [ "two" ]
         scene.Away []
         operator.Broker.Process.Terminate() |> ignore
         operator.Follow "When the region returns" |> ignore
-        operator.Follow "The way back" |> ignore
+        operator.Follow "Switch back" |> ignore
         Expect.equal (valuesAt operator.Broker) [ "one"; "two" ] "nothing is lost")
 
 let tests = testList "runbook" [ disk; region ]
