@@ -22,7 +22,8 @@ internal static class FileErrors
             $"{what}: the file system is read-only; mount it read-write, or choose another directory.",
             error),
         IOException full when SystemErrors.IsFull(full) => new StoreUnavailableException(
-            $"{what}: the disk is full; free up disk space.", error) { IsFull = true },
+            $"{what}: the disk is full; free up disk space.", error)
+        { IsFull = true },
         IOException => new StoreUnavailableException($"{what}: {error.Message}", error) { IsDiskError = true },
         _ => error,
     };
