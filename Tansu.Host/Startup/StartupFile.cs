@@ -17,6 +17,7 @@ internal sealed class StartupFile(ClusterFile file)
     /// <exception cref="ClusterFileException">The cluster rejects an entry.</exception>
     public async Task ApplyAsync(BrokerCore broker)
     {
+        file.Warnings.ForEach(warning => broker.Log.Warning("{Warning:l}", warning));
         var plan = Provisioning.plan(Provisioning.ofCatalog(broker.Cluster.Catalog), file.Spec);
         var missing = plan.Missing;
         var acls = Provisioning.aclCommands(missing.AclSpecs);

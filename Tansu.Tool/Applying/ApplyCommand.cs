@@ -1,5 +1,6 @@
 using Microsoft.FSharp.Collections;
 using Tansu.Client;
+using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Tool.Admin;
 using Tansu.Tool.Terminal;
@@ -18,10 +19,13 @@ internal sealed class ApplyCommand(KafkaClient client, CommandOutput output, Can
     public async Task RunAsync(string path, bool execute)
     {
         var file = ClusterFile.Read("apply", path);
-        var plan = Provisioning.plan(await ReadAsync(file.Spec), file.Spec);
+        var inherited = new List<(string Topic, string Config)>();
+        var plan = Provisioning.plan(await ReadAsync(file.Spec, inherited), file.Spec);
         var changes = ChangesOf(plan).ToList();
         var warnings = plan.DriftedTopics.SelectMany(
             WarningsOf, (drift, warning) => $"{file.PlaceOf(drift.Wanted.SpecName)}: {warning}").ToList();
+        warnings.AddRange(file.Warnings);
+        warnings.AddRange(InheritanceWarning(file, inherited));
         if (plan.Missing.AclSpecs.Length > 0 && await new AclCommands(client, output).IsOpenAsync(token))
         {
             RequireAdministrator(file);
@@ -125,15 +129,33 @@ internal sealed class ApplyCommand(KafkaClient client, CommandOutput output, Can
         }
     }
 
+    private static IEnumerable<string> InheritanceWarning(ClusterFile file, List<(string Topic, string Config)> all) =>
+        all.Take(1).Select(first =>
+            $"{file.PlaceOf(first.Topic)}: {first.Config} is inherited, and will change with the broker's default"
+            + (all.Count > 1 ? $" (likewise {all.Count - 1} more in the file)" : "")
+            + ". To pin it, use `tansu config set --topic`");
+
     /// <summary>Reads only the kinds that the file has, so that topics need no permission on the cluster.</summary>
-    private async Task<ClusterSpec> ReadAsync(ClusterSpec wanted)
+    private async Task<ClusterSpec> ReadAsync(ClusterSpec wanted, List<(string Topic, string Config)> inherited)
     {
         var reader = new ClusterReader(client, token);
         var topics = wanted.TopicSpecs.ToDictionary(static topic => topic.SpecName, static topic => topic.SpecConfigs);
         return new(
-            await reader.TopicsAsync(topics.ContainsKey, (topic, config) => topics[topic].ContainsKey(config.Name)),
+            await reader.TopicsAsync(topics.ContainsKey, IsDeclared),
             wanted.AclSpecs.Length > 0 ? await reader.AclsAsync() : [],
             wanted.QuotaSpecs.Length > 0 ? await reader.QuotasAsync() : []);
+
+        bool IsDeclared(string topic, DescribeConfigsResponse.DescribeConfigsResourceResult config)
+        {
+            var declared = topics[topic].TryFind(config.Name)?.Value;
+            if (declared == config.Value && config.ConfigSource != ConfigWords.TopicSource
+                && config.Name is "retention.ms" or "retention.bytes" or "cleanup.policy")
+            {
+                inherited.Add((topic, config.Name));
+            }
+
+            return declared is not null;
+        }
     }
 
     /// <summary>Checks the first ACLs of an open cluster. The broker leaves that to its own tool.</summary>

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net;
 using Microsoft.FSharp.Collections;
 using Microsoft.FSharp.Core;
 using Tansu.Client;
@@ -28,7 +29,9 @@ internal sealed class ClusterFile
         Path = path;
         foreach (var document in new YamlReader(path, text).ReadDocuments())
         {
-            document.ExpectKeys("the file", "topics", "acls", "quotas");
+            // As in Compose files, keys that start with x- hold anchors.
+            var extensions = document.Entries?.Keys.Where(static key => key is ['x', '-', ..]) ?? [];
+            document.ExpectKeys("the file", ["topics", "acls", "quotas", .. extensions]);
             document["topics"]?.AsList("topics").ForEach(AddTopic);
             document["acls"]?.AsList("acls").ForEach(AddAcls);
             document["quotas"]?.AsList("quotas").ForEach(AddQuota);
@@ -45,6 +48,9 @@ internal sealed class ClusterFile
 
     /// <summary>The contents.</summary>
     public ClusterSpec Spec { get; }
+
+    /// <summary>The entries that are valid, but probably do not mean what their author intended.</summary>
+    public List<string> Warnings { get; } = [];
 
     /// <summary>Reads the file that a flag or command names.</summary>
     /// <exception cref="ClusterFileException">The file is unreadable or invalid.</exception>
@@ -81,7 +87,8 @@ internal sealed class ClusterFile
 
     private static FileNode Required(FileNode node, string key) => node[key] ?? throw node.Error($"'{key}' is missing");
 
-    private static int CountOf(FileNode topic, string key, int max) => topic[key] is not { } node ? -1
+    private static int CountOf(FileNode topic, string key, int max) =>
+        topic[key] is not { Scalar: not "-1" } node ? -1
         : int.TryParse(node.Text(key), CultureInfo.InvariantCulture, out var count) && count > 0 && count <= max ? count
         : throw node.Error($"{key} must be an integer from 1 to {max}, not '{node.Scalar}'");
 
@@ -164,6 +171,19 @@ internal sealed class ClusterFile
             var acl = new Acl(resource, new AclEntry(principal, host, operation, permission));
             Valid(node, AclModule.validate(acl));
             _acls.TryAdd(acl, node);
+        }
+
+        // Kafka accepts such ACLs too, so an export may contain them.
+        if (resource.Name.Contains('*') && resource is not { Name: AclModule.Wildcard, Pattern: PatternType.Literal })
+        {
+            Warnings.Add(
+                $"{node.Place}: the * in '{resource.Name}' is not a wildcard. "
+                + "To match a prefix, omit the * and set 'pattern: prefixed'");
+        }
+
+        if (host != AclModule.Wildcard && !IPAddress.TryParse(host.Split('/')[0], out _))
+        {
+            Warnings.Add($"{node.Place}: host '{host}' matches no client; use an IP address");
         }
     }
 

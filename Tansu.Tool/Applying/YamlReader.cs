@@ -1,3 +1,5 @@
+using System.Text;
+using System.Text.Json;
 using YamlDotNet.Core;
 using YamlDotNet.Core.Events;
 
@@ -47,10 +49,30 @@ internal sealed class YamlReader(string path, string text)
         }
     }
 
-    /// <summary>Blanks the // lines that editors allow in JSON, and keeps the line numbers.</summary>
-    private static string WithoutJsonComments(string text) => text.AsSpan().TrimStart() is ['{' or '/', ..]
-        ? string.Join('\n', text.Split('\n').Select(static line => line.TrimStart() is ['/', '/', ..] ? "" : line))
-        : text;
+    /// <summary>Blanks the comments that editors allow in JSON, and keeps the line numbers.</summary>
+    private static string WithoutJsonComments(string text)
+    {
+        var bytes = Encoding.UTF8.GetBytes(text);
+        var json = new Utf8JsonReader(
+            bytes, new JsonReaderOptions { CommentHandling = JsonCommentHandling.Allow, AllowTrailingCommas = true });
+        try
+        {
+            while (json.Read())
+            {
+                var end = json.TokenType == JsonTokenType.Comment ? json.BytesConsumed : 0;
+                for (var index = json.TokenStartIndex; index < end; index++)
+                {
+                    bytes[index] = bytes[index] == '\n' ? (byte)'\n' : (byte)' ';
+                }
+            }
+        }
+        catch (JsonException)
+        {
+            // The rest is YAML, or has an error that the YAML parser reports.
+        }
+
+        return Encoding.UTF8.GetString(bytes);
+    }
 
     private FileNode Read(int depth)
     {

@@ -65,12 +65,28 @@ let private reading = [
         for text in
             [
                 "# Größe\n---\n" + orders 3 "1d # one day" + "acls:\n---\n"
+                "x-a: &a {partitions: 3, replicationFactor: -1}\n\
+                 topics: [{<<: *a, name: orders, config: {retention.ms: 1d}}]"
+                "/* ü\n */{\"topics\":[{\"name\":\"orders\", // a\n\"partitions\":3,\
+                 \"config\":{\"retention.ms\":\"1d\"}}, // b\n]} // c"
                 "topics: [{<<: {partitions: '3', name: x}, name: orders, config: {retention.ms: \"86400000\"}}]"
                 "{\n// a\n\t\"topics\":[{\"name\":\"orders\",\"partitions\":3,\n\t\"config\":{\"retention.ms\":86400000}}]}"
             ] do
             for encoding in [ Encoding.UTF8; Encoding.Unicode ] do
                 File.WriteAllText($"{scratch.Path}/f", text.ReplaceLineEndings "\r\n", encoding)
                 Expect.equal (ClusterFile.Read("apply", $"{scratch.Path}/f").Spec) expected text
+
+    testCase "an ACL that cannot match as intended causes a warning"
+    <| fun () ->
+        for resource, count in
+            [
+                "pay*", 1
+                "'*', pattern: prefixed", 1
+                "t, host: web1", 1
+                "'*', host: '::1'", 0
+            ] do
+            let file = ClusterFile("f", reader.Replace("topic: t", $"topic: {resource}"))
+            Expect.hasLength file.Warnings count resource
 
     testCase "an error names its line"
     <| fun () ->
@@ -157,6 +173,10 @@ let private commands = [
 
         altered.Error |> has [ "may delete data"; "cannot be undone" ]
         (apply (orders 1 "1d")).Error |> has [ "keeping its 4 partitions" ]
+
+        (apply "topics: [{name: other, config: {retention.ms: 7d}}]").Error
+        |> has [ "retention.ms is inherited" ]
+
         broker.Terminate() |> ignore
 
         use again = RealBroker.Start(scratch.Path, flags)
