@@ -28,11 +28,13 @@ internal sealed class KafkaImport
         var file = source != "env" ? source
             : File.Exists(ApacheProperties) ? ApacheProperties
             : _settings.BitnamiFile("server.properties");
-        if (file is not null)
+        if (file is not null && !_settings.TryAddFile(file) && source != "env")
         {
-            _settings.AddFile(file);
+            WarnOfIgnored();
+            return;
         }
 
+        IsEnabled = true;
         CheckDeployment();
         _listeners = ListenerImport.Translate(_settings);
         if (Array.FindAll(_listeners, static one => one.HasTls) is [_, ..] withTls)
@@ -49,6 +51,9 @@ internal sealed class KafkaImport
         TranslateValues();
         ReportRest();
     }
+
+    /// <summary>Whether Kafka's settings are applied.</summary>
+    public bool IsEnabled { get; }
 
     /// <summary>The defaults for Tansu's variables.</summary>
     public IReadOnlyDictionary<string, string> Variables => _settings.Variables;
@@ -106,7 +111,14 @@ internal sealed class KafkaImport
 
         var quorum = _settings.Peek("controller.quorum.voters")
             ?? _settings.Peek("controller.quorum.bootstrap.servers");
-        if ((quorum is { Items.Length: > 1 } ? quorum : roles is { Items: ["broker"] } ? roles : null) is { } several)
+        var replicas = _settings.Peek("offsets.topic.replication.factor");
+
+        // With ZooKeeper, only the replication factor reveals the other brokers.
+        var several = quorum is { Items.Length: > 1 } ? quorum
+            : roles is { Items: ["broker"] } ? roles
+            : roles is null && replicas is { Value: not "1" } ? replicas
+            : null;
+        if (several is not null)
         {
             throw several.Error(
                 "this node is one of several, and each would become a separate cluster. "
@@ -146,11 +158,11 @@ internal sealed class KafkaImport
         {
             if (KafkaNames.FlagOf(setting.Key) is { } flag && !HasNoEffect(setting))
             {
-                _settings.Set(flag, _settings.Use(setting.Key));
+                _settings.Set(flag, setting, UseClamped(setting));
             }
             else if (KafkaNames.TopicDefaultOf(setting.Key) is { } config)
             {
-                var value = _settings.Use(setting.Key)!.Value;
+                var value = UseClamped(setting);
                 if (long.TryParse(value, CultureInfo.InvariantCulture, out var number))
                 {
                     value = number < 0 && config.Name == "retention.ms" ? "-1"
@@ -162,8 +174,27 @@ internal sealed class KafkaImport
             }
         }
 
+        if (TopicDefaults.GetValueOrDefault("retention.ms") == "0")
+        {
+            throw _settings.Use("log.retention.ms", "log.retention.minutes", "log.retention.hours")!
+                .Error("0 would delete all records; use -1 for unlimited retention");
+        }
+
         static int UnitMsOf(KafkaSetting setting) =>
             Path.GetExtension(setting.Key) switch { ".hours" => 3_600_000, ".minutes" => 60_000, _ => 1 };
+    }
+
+    private string UseClamped(KafkaSetting setting)
+    {
+        _settings.Use(setting.Key);
+        if (long.TryParse(setting.Value, CultureInfo.InvariantCulture, out var number)
+            && KafkaNames.Clamp(setting.Key, number) is var nearest && nearest != number)
+        {
+            Warnings.Add($"{setting.Name} is outside the supported range; using {nearest}");
+            return $"{nearest}";
+        }
+
+        return setting.Value;
     }
 
     /// <summary>Whether a setting asks for Tansu's own behavior, or applies to no listener for clients.</summary>

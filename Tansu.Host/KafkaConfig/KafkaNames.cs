@@ -14,7 +14,10 @@ internal static class KafkaNames
         + "*replication.factor *.min.isr min.insync.replicas replica.* num.replica.* *leader.* offsets.topic.* "
         + "transaction.state.log.* share.coordinator.* log.dir log.dirs *threads* socket.*.buffer.bytes "
         + "opts *.opts jmx.* *log4j* home version client.listener.name "
+        + "offsets.retention.check.* transaction.*.cleanup.interval.ms confluent.metrics.reporter.* "
         + "ssl.endpoint.identification.algorithm ssl.*store.type tls.type ssl.secure.random.implementation";
+
+    private const string UnneededOfListener = "*.threads *.ssl.*store.type *.ssl.endpoint.identification.algorithm";
 
     /// <summary>Settings that decide who gets access, or how long records are kept.</summary>
     private const string Critical =
@@ -32,7 +35,10 @@ internal static class KafkaNames
         || (Matches(name, "*_PORT") && Matches(value, "tcp://* udp://*"));
 
     /// <summary>Whether the setting configures something that Tansu does not have.</summary>
-    public static bool IsUnneeded(string key) => Matches(key, Unneeded);
+    public static bool IsUnneeded(string key) => Matches(
+        key,
+        // A listener's own name, such as INTER_BROKER, must not make its security settings look unneeded.
+        Matches(key, "listener.name.*") ? UnneededOfListener : Unneeded);
 
     /// <summary>Whether ignoring the setting could expose or delete data.</summary>
     public static bool IsCritical(string key) => Matches(key, Critical);
@@ -73,6 +79,15 @@ internal static class KafkaNames
             "log.roll.jitter.hours" => "log.roll.jitter.ms",
             _ => key,
         })?.Value;
+
+    /// <summary>The nearest supported value of a tuning setting for which Kafka has a wider range.</summary>
+    public static long Clamp(string key, long value) => (key, value) switch
+    {
+        ("socket.request.max.bytes", > 1 << 30) => 1 << 30,
+        ("connections.max.idle.ms", < 0 or > 7 * TimeSpan.MillisecondsPerDay) => 7 * TimeSpan.MillisecondsPerDay,
+        ("log.segment.bytes", > 0 and < 1 << 20) => 1 << 20,
+        _ => value,
+    };
 
     /// <summary>The variable or command that replaces a setting; null if there is none.</summary>
     public static string? EquivalentOf(string key) => key switch

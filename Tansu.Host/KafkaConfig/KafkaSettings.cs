@@ -67,12 +67,29 @@ internal sealed class KafkaSettings
     }
 
     /// <summary>Adds a properties file. Variables override it, as in the images.</summary>
-    public void AddFile(string path)
+    /// <returns>False for a client's file, which is skipped. Applications use the name KAFKA_CONFIG too.</returns>
+    public bool TryAddFile(string path)
     {
+        if (path.AsSpan().ContainsAny("={@\n") && !File.Exists(path))
+        {
+            // Inline settings may contain a password, so the message must not repeat them.
+            throw new KafkaConfigException(
+                "--kafka-config (KAFKA_CONFIG): expected env or the path of a server.properties file. "
+                + "If the variable is meant for another program, unset it for the broker");
+        }
+
         var properties = ReadFile(BrokerFlags.KafkaConfig.Name, path, JavaProperties.Parse);
         if (properties.Count == 0)
         {
             throw new KafkaConfigException($"{path} has no settings; check that the right file is mounted");
+        }
+
+        const string OfBroker = "*listener* log.* *.roles node.id broker.id zookeeper.* authorizer.* super.* allow.*";
+        if (properties.ContainsKey("bootstrap.servers")
+            && !properties.Keys.Any(static name => KafkaNames.Matches(name, OfBroker)))
+        {
+            Warnings.Add($"{path} is ignored, because it configures a Kafka client, not a broker");
+            return false;
         }
 
         foreach (var (name, value) in properties)
@@ -88,6 +105,8 @@ internal sealed class KafkaSettings
             var setting = new KafkaSetting(name, name, value);
             _settings[setting.Key] = Peek(setting.Key) ?? setting;
         }
+
+        return true;
     }
 
     /// <summary>Finds a file where users mount it into Bitnami's image; null if there is none.</summary>

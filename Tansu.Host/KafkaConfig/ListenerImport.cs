@@ -15,7 +15,12 @@ internal static class ListenerImport
         var protocols = settings.Use("listener.security.protocol.map");
         if ((bound ?? advertised) is not { } source)
         {
-            return [];
+            // Kafka's default listener is named PLAINTEXT, whatever its protocol.
+            return protocols is not null
+                && new ListenerSpec("", ProtocolOf("PLAINTEXT", protocols, protocols)) is var fallback
+                && (fallback.HasSasl || fallback.HasTls)
+                ? throw protocols.Error("TLS or SASL needs explicit listeners, such as listeners=PLAINTEXT://:9092")
+                : [];
         }
 
         var controllers = settings.Peek("controller.listener.names")?.Items ?? [];

@@ -17,7 +17,8 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
     /// <summary>Sets the SASL flags, and returns the passwords by user.</summary>
     public Dictionary<string, string> Translate()
     {
-        settings.Set(BrokerFlags.SaslMechanisms, settings.UseShared(listeners, "sasl.enabled.mechanisms"));
+        var enabled = settings.UseShared(listeners, "sasl.enabled.mechanisms");
+        settings.Set(BrokerFlags.SaslMechanisms, enabled);
         var file = ReadFile();
         var users = UsersOf(listeners[0], file);
         if (Array.Find(listeners, one => !UsersOf(one, file).ToHashSet().SetEquals(users)) is { } other)
@@ -25,6 +26,14 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
             throw new KafkaConfigException(
                 $"listeners {listeners[0].Name} and {other.Name} have different JAAS users, but Tansu's users can "
                 + "use every SASL listener; give both the same users");
+        }
+
+        // Kafka accepts these users only with PLAIN, but stored users could also authenticate with SCRAM.
+        if (users.Count > 0 && (settings.Own(BrokerFlags.SaslMechanisms) ?? enabled?.Value) is { } mechanisms
+            && !mechanisms.Contains("PLAIN", StringComparison.OrdinalIgnoreCase))
+        {
+            settings.Warnings.Add("The JAAS users of PlainLoginModule are not created, because PLAIN is not enabled");
+            users.Clear();
         }
 
         if (settings.Use("client.users") is { } names)
@@ -92,9 +101,12 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
             {
                 if (entry.Module == "PlainLoginModule" && option.StartsWith(UserPrefix, StringComparison.Ordinal))
                 {
-                    users[option[UserPrefix.Length..]] = password.Length > 0
+                    // Java expands ${name}. Taken literally, the placeholder would be a password that is no secret.
+                    users[option[UserPrefix.Length..]] = password.Length > 0 && !KafkaNames.Matches(password, "*${*}*")
                         ? password
-                        : throw new KafkaConfigException($"listener {listener.Name}: {option} has an empty password");
+                        : throw new KafkaConfigException(
+                            $"listener {listener.Name}: the password of {option} is empty or has a ${{...}} "
+                            + "placeholder, which Tansu does not expand; write the password itself");
                 }
             }
         }

@@ -41,7 +41,13 @@ internal sealed class TlsImport(KafkaSettings settings, ListenerSpec[] listeners
     {
         // As in Kafka, ssl.client.auth without a listener's prefix does not apply to SASL listeners.
         var withoutSasl = Array.FindAll(listeners, static one => !one.HasSasl);
-        var general = settings.Use("ssl.client.auth", "tls.client.auth")
+        var given = settings.Use("ssl.client.auth", "tls.client.auth");
+        if (withoutSasl.Length == 0 && given is not null && KafkaNames.Matches(given.Value, "required"))
+        {
+            settings.Warnings.Add($"{given.Name} has no effect: as in Kafka, it does not apply to SASL listeners");
+        }
+
+        var general = given
             ?? (isBitnami ? new("Bitnami's default of KAFKA_TLS_CLIENT_AUTH", "", "required") : null);
         var auth = withoutSasl.Length == 0 ? null : settings.UseShared(withoutSasl, "ssl.client.auth") ?? general;
         var truststore = Named("truststore") ?? settings.Use("tls.truststore.file")

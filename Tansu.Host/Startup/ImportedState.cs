@@ -16,6 +16,7 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import)
     /// <summary>Stores the topic defaults and the users.</summary>
     public async Task StoreAsync()
     {
+        WarnOfLeftovers();
         await StoreDefaultsAsync();
         if (import.Users is { } users)
         {
@@ -23,28 +24,48 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import)
         }
     }
 
-    private async Task StoreDefaultsAsync()
-    {
-        var changes = new List<ConfigChange>();
-        foreach (var (name, value) in import.TopicDefaults)
-        {
-            var brokerName = TopicConfig.tryFind(name)!.Value.BrokerSynonym!;
-            var stored = broker.Cluster.Catalog.DefaultConfigs.TryFind(name)?.Value;
+    private static string BrokerNameOf(string config) => TopicConfig.tryFind(config)!.Value.BrokerSynonym!;
 
-            // An operator may have raised the stored value, and Kafka's dynamic configs override static ones too.
-            if (stored is not null && Provisioning.deletesMore(name, stored, value))
+    /// <summary>In Kafka, removing a variable restores the default. Here the stored value keeps deleting.</summary>
+    private void WarnOfLeftovers()
+    {
+        foreach (var (name, value) in broker.Cluster.Catalog.DefaultConfigs)
+        {
+            if (!import.TopicDefaults.ContainsKey(name)
+                && TopicConfig.tryFind(name)?.Value is { } config
+                && Provisioning.deletesMore(name, config.Default, value))
             {
                 broker.Log.Warning(
-                    "Keeping the cluster's {Stored:l}, because the value from --kafka-config could delete records. "
-                    + "To apply it, run `tansu config set --broker default {Wanted:l}`",
-                    $"{brokerName}={stored}", $"{brokerName}={value}");
-            }
-            else if (stored != value)
-            {
-                changes.Add(ConfigChange.NewSetConfig(brokerName, value));
+                    "The cluster's {Stored:l} is not in Kafka's settings, but still deletes records. "
+                    + "To restore the default, run `tansu config set --broker default {Name:l}=`",
+                    $"{config.BrokerSynonym}={value}", config.BrokerSynonym);
             }
         }
+    }
 
+    private async Task StoreDefaultsAsync()
+    {
+        var (stored, wanted) = (broker.Cluster.Catalog.DefaultConfigs, import.TopicDefaults);
+        var deleting = wanted.Keys
+            .Where(name => Provisioning.deletesMore(name, TopicConfig.effective(name, stored), wanted[name])).ToList();
+
+        // An operator may have raised a stored value, and Kafka's dynamic configs override static ones too.
+        var kept = deleting.FindAll(stored.ContainsKey);
+
+        // The new limits under the old policy could delete records that both configurations retain.
+        kept = kept.Contains("cleanup.policy") ? deleting : kept;
+        if (kept.Count > 0)
+        {
+            broker.Log.Warning(
+                "Keeping the cluster's {Stored:l}, because the change from --kafka-config could delete records. "
+                + "To apply it, run `tansu config set --broker default {Wanted:l}`",
+                string.Join(' ', kept.Select(name => $"{BrokerNameOf(name)}={TopicConfig.effective(name, stored)}")),
+                string.Join(' ', kept.Select(name => $"{BrokerNameOf(name)}={wanted[name]}")));
+        }
+
+        var changes = wanted.Keys.Except(kept)
+            .Where(name => stored.TryFind(name)?.Value != wanted[name])
+            .Select(name => ConfigChange.NewSetConfig(BrokerNameOf(name), wanted[name])).ToList();
         if (changes.Count > 0)
         {
             await _changes.SubmitAsync(

@@ -24,7 +24,7 @@ internal sealed class StartupTasks(BrokerOptions options, KafkaImport? kafka)
             return;
         }
 
-        if (_kafka is not null)
+        if (_kafka is { IsEnabled: true })
         {
             await new ImportedState(broker, _kafka).StoreAsync();
             _kafka = null;

@@ -188,6 +188,32 @@ let tests =
                     (fun () -> toPem bytes password |> ignore)
                     (_.Message >> has [ "corrupt, or its password" ])
 
+        testCase "a restart never combines the old policy with a new limit, and warns of a removed limit"
+        <| fun () ->
+            use scratch = new Scratch()
+
+            let start given =
+                startWith scratch (variables "KAFKA_LOG_" given @ confluent)
+
+            use first = start "CLEANUP_POLICY=delete RETENTION_BYTES=1000"
+            tool first 0 "topic create a" |> ignore
+            first.Terminate() |> ignore
+
+            use second = start "CLEANUP_POLICY=compact RETENTION_HOURS=1"
+
+            let configs () =
+                (tool second 0 "config get --topic a --all").Output
+
+            Expect.isMatch (configs ()) @"(?m)^retention\.ms +604800000 " "the retention"
+
+            for advice in Regex.Matches(second.Log, "`tansu (config [^`]+)`") do
+                tool second 0 advice.Groups[1].Value |> ignore
+
+            Expect.isMatch
+                (configs ())
+                @"(?ms)policy +compact .*^retention\.bytes +-1 .*^retention\.ms +3600000 "
+                "after"
+
         testCase "a restart lengthens the stored retention, and never shortens it"
         <| fun () ->
             use scratch = new Scratch()

@@ -23,6 +23,9 @@ let private jaas (listener: string) (options: string) =
 
 let private withTls = kafka "LISTENERS=SASL_SSL://:1 SSL_KEYSTORE_LOCATION=k"
 
+let private interBroker =
+    kafka "LISTENERS=INTER_BROKER://:1 LISTENER_SECURITY_PROTOCOL_MAP=INTER_BROKER:SASL_SSL SSL_KEYSTORE_LOCATION=k"
+
 let private rejected = [
     for given, setting in
         [
@@ -34,7 +37,12 @@ let private rejected = [
             [], "LOG_RETENTION_DAYS=30"
             [], "LOG_RETENTION_HOURS=9223372036854775807"
             [], "LOG_RETENTION_MS=forever"
+            [], "LOG_RETENTION_HOURS=0"
             [], "NUM_PARTITIONS=0"
+            [], "CONFIG={\"password\":\"a-secret\"}"
+            [], "LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SASL_PLAINTEXT"
+            kafka "ZOOKEEPER_CONNECT=z:1", "OFFSETS_TOPIC_REPLICATION_FACTOR=3"
+            interBroker, "LISTENER_NAME_INTER__BROKER_SSL_CLIENT_AUTH=required"
             [], "LISTENERS=INSIDE://:9092"
             [], "LISTENERS=localhost"
             [], "PROCESS_ROLES=controller"
@@ -54,6 +62,7 @@ let private rejected = [
         kafka setting @ given, fst (kafka setting).Head
 
     jaas "A" "user_a=\"a-secret\"" :: twoWithSasl, "different JAAS users"
+    jaas "SASL__SSL" "user_a=\"${a-secret}\"" :: withTls, "placeholder"
     kafka "CONFIG=/dev/null", "has no settings"
     kafka "LISTENERS=SSL://:1", "needs a certificate"
 ]
@@ -138,6 +147,36 @@ let tests =
             let options = "username=\"b\" password=\"c\" user_a=\"x y;\""
             let found = import (jaas "A" options :: jaas "B__C" options :: twoWithSasl)
             Expect.sequenceEqual found.Users (Map [ "a", "x y;" ]) "users"
+
+        testCase "security settings that have no effect in Kafka cause warnings, and create no users"
+        <| fun () ->
+            let given = kafka "SASL_ENABLED_MECHANISMS=SCRAM-SHA-256 SSL_CLIENT_AUTH=required"
+            let found = import (jaas "SASL__SSL" "user_a=b" :: given @ withTls)
+            Expect.isEmpty found.Users "users"
+
+            String.concat "\n" found.Warnings
+            |> has [ "PLAIN is not enabled"; "CLIENT_AUTH has no effect" ]
+
+        testCase "harmless tuning does not stop the start"
+        <| fun () ->
+            let given =
+                "SOCKET_REQUEST_MAX_BYTES=2147483647 CONNECTIONS_MAX_IDLE_MS=-1 LOG_SEGMENT_BYTES=10000 \
+                 OFFSETS_RETENTION_CHECK_INTERVAL_MS=1 TRANSACTION_ABORT_TIMED_OUT_TRANSACTION_CLEANUP_INTERVAL_MS=1 \
+                 CONFLUENT_METRICS_REPORTER_SECURITY_PROTOCOL=SSL LISTENER_NAME_A_SSL_KEYSTORE_TYPE=JKS"
+
+            let found = import (kafka given)
+            Expect.equal found.Variables["MAX_REQUEST_BYTES"] "1073741824" "the request size"
+            String.concat "\n" found.Warnings |> has [ "using 604800000"; "using 1048576" ]
+
+        testCase "an application's KAFKA_CONFIG with a client's file applies nothing"
+        <| fun () ->
+            use scratch = new Scratch()
+            let file = save scratch "p" "bootstrap.servers=a:1\ncompression.type=gzip"
+            let found = import (("KAFKA_CONFIG", file) :: kafka "LOG_RETENTION_HOURS=1")
+            Expect.isEmpty found.TopicDefaults "defaults"
+
+            String.concat "\n" found.Warnings
+            |> has [ "configures a Kafka client"; "KAFKA_LOG_RETENTION_HOURS" ]
 
         testCase "a setting that cannot be honored stops the start, and the error has no secret"
         <| fun () ->
