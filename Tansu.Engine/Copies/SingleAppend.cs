@@ -20,6 +20,6 @@ internal static class SingleAppend
         var found = await log.ReadHeadsAsync(number - 1, 1, token);
         return found.Count > 0
             ? found[0].Head.Span.SequenceEqual(head.Span)
-            : throw new StoreUnavailableException($"cannot append entry {number} to log {log.Name}");
+            : throw new StoreUnavailableException($"cannot append entry {number} to log {log.Name}", log.AppendError);
     }
 }

@@ -73,7 +73,10 @@ public sealed class RequestMonitor
             Since = _clock.GetUtcNow();
         }
 
-        if (_incident.IsProbeDue && Volatile.Read(ref _probes) < MaxProbes)
+        // The first success after an incident logs the end of the outage, and an idle broker would have none.
+        var hasEnded = _outcomes.HasIncident && !_incident.IsReported;
+        _outcomes.HasIncident = _incident.IsReported;
+        if ((_incident.IsProbeDue || hasEnded) && Volatile.Read(ref _probes) < MaxProbes)
         {
             _ = ProbeAsync();
         }

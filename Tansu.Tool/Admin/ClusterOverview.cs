@@ -2,6 +2,7 @@ using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Tool.Connecting;
 using Tansu.Tool.OnCall;
 using Tansu.Tool.Terminal;
 using static Tansu.Tool.Terminal.ValueText;
@@ -24,6 +25,12 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
     /// <param name="cancellationToken">Cancels the command.</param>
     /// <exception cref="KafkaClientException">No broker answers.</exception>
     public async Task RunAsync(bool failsOnProblem, CancellationToken cancellationToken)
+    {
+        await using var reordered = await BootstrapRace.FindAsync(client.Options, cancellationToken);
+        await new ClusterOverview(reordered ?? client, output).ShowAsync(failsOnProblem, cancellationToken);
+    }
+
+    private async Task ShowAsync(bool failsOnProblem, CancellationToken cancellationToken)
     {
         var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken);
         var partitions = metadata.Topics.Values.SelectMany(topic => topic.Partitions).ToArray();
@@ -115,7 +122,10 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         null => "cannot list problems: --check needs Tansu 0.3.0 or later, and the Describe ACL on the cluster",
         { Problems: [_, ..] problems } =>
             $"the cluster has problems: {string.Join(", ", problems.Select(static one => one.Kind).Distinct())}",
-        { Missing.Length: > 0 } => SurveyText.LeftOut(survey),
+
+        // Only brokers behind a shared address have names with an @. The platform may have suspended them.
+        _ when Array.Exists(survey.Missing, static name => !name.Contains('@', StringComparison.Ordinal)) =>
+            SurveyText.LeftOut(survey),
         _ => null,
     };
 

@@ -1,6 +1,7 @@
 using System.Text;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Memory;
+using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Operations;
 using Tansu.Broker.Requests;
@@ -95,9 +96,16 @@ internal sealed class Surveyor(
         var begun = clock.GetUtcNow();
         var checking = monitor.Reads.CheckAsync(StoreTimeout);
         await cluster.CatchUpCatalogAsync(StoreTimeout).Settled();
-        return await checking is { } failure
-            ? KnownProblems.OfReads(failure, begun) with { Brokers = [OwnName] }
-            : null;
+        if (await checking is not { } failure)
+        {
+            return null;
+        }
+
+        // This deadline is too short to tell a slow store from one that hangs.
+        var problem = KnownProblems.OfReads(failure, begun) with { Brokers = [OwnName] };
+        return failure == StoreFailure.Timeout
+            ? problem with { Text = $"A test read from the store timed out after {StoreTimeout.TotalSeconds} s." }
+            : problem;
     }
 
     /// <summary>Makes the local report last, so that it includes a broker that was lost during the survey.</summary>

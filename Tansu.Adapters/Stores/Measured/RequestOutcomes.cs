@@ -10,7 +10,13 @@ internal readonly record struct OutcomeSample(long Succeeded, long Failed, bool 
 /// <summary>Collects the outcomes of a store's reads, or of its writes. Thread-safe.</summary>
 internal sealed class RequestOutcomes
 {
+    /// <summary>An append that has waited for this many samples blocks its log, even if other writes succeed.</summary>
+    private const int StalledSamples = 3;
+
     private readonly Lock _lock = new();
+
+    /// <summary>By log, the samples that its unfinished append has waited for, over all attempts.</summary>
+    private readonly Dictionary<string, (int Samples, bool IsInFlight)> _appends = [];
     private OutcomeSample _sample;
     private int _inFlight;
     private long _newestSuccessSentAt = long.MinValue;
@@ -20,6 +26,28 @@ internal sealed class RequestOutcomes
 
     /// <summary>Whether the most recent outcome is a failure.</summary>
     public bool IsFailing => _sample.IsFailing;
+
+    /// <summary>Whether the failures are reported as a problem, which a single success does not end.</summary>
+    public bool HasIncident { get; set; }
+
+    public void OnAppending(string log)
+    {
+        lock (_lock)
+        {
+            _appends[log] = (_appends.GetValueOrDefault(log).Samples, true);
+        }
+    }
+
+    public void OnAppendEnded(string log, bool isDecided)
+    {
+        lock (_lock)
+        {
+            if (_appends.Remove(log, out var append) && !isDecided)
+            {
+                _appends[log] = (append.Samples, false);
+            }
+        }
+    }
 
     public void OnSent()
     {
@@ -63,6 +91,15 @@ internal sealed class RequestOutcomes
         {
             var sample = _sample;
             _sample = sample with { Succeeded = 0, Failed = 0 };
+            foreach (var (log, append) in _appends.Where(static one => one.Value.IsInFlight).ToArray())
+            {
+                _appends[log] = (append.Samples + 1, true);
+                if (append.Samples + 1 >= StalledSamples)
+                {
+                    sample = sample with { Succeeded = 0, IsWaiting = true };
+                }
+            }
+
             return sample;
         }
     }

@@ -30,6 +30,8 @@ public sealed class StoreMeasures(TimeProvider clock)
     /// <summary>The outcomes of appends and uploads.</summary>
     internal RequestOutcomes Writes { get; } = new();
 
+    private bool HasRecovered => !(Reads.IsFailing || Writes.IsFailing || Reads.HasIncident || Writes.HasIncident);
+
     /// <summary>Follow the reads and the writes of entries and objects.</summary>
     internal (IRequestWatch? Reads, IRequestWatch? Writes) Watches { get; set; }
 
@@ -62,6 +64,12 @@ public sealed class StoreMeasures(TimeProvider clock)
         StoreRequestKind kind, long bytes, Func<ValueTask<TResult>> request, IEventLog? log = null)
     {
         var begun = OnSent(kind);
+        var isDecided = false;
+        if (log is not null)
+        {
+            Writes.OnAppending(log.Name);
+        }
+
         try
         {
             var result = await Begin(request).ConfigureAwait(false);
@@ -72,6 +80,7 @@ public sealed class StoreMeasures(TimeProvider clock)
             }
             else
             {
+                isDecided = true;
                 OnSucceeded(kind, bytes, begun);
             }
 
@@ -81,6 +90,13 @@ public sealed class StoreMeasures(TimeProvider clock)
         {
             OnThrown(kind, failure, begun);
             throw;
+        }
+        finally
+        {
+            if (log is not null)
+            {
+                Writes.OnAppendEnded(log.Name, isDecided);
+            }
         }
     }
 
@@ -148,7 +164,7 @@ public sealed class StoreMeasures(TimeProvider clock)
         _kinds[(int)kind].Add(took, bytes);
         OutcomesOf(kind)?.OnSucceeded(begun);
         OnEnded?.Invoke(kind, took);
-        Outage?.Succeeded(hasRecovered: !Reads.IsFailing && !Writes.IsFailing);
+        Outage?.Succeeded(HasRecovered);
         WatchOf(kind)?.OnAnswered(took, bytes);
     }
 
@@ -158,7 +174,7 @@ public sealed class StoreMeasures(TimeProvider clock)
         {
             case BlobMissingException:
                 OutcomesOf(kind)?.OnSucceeded(begun);
-                Outage?.Succeeded(hasRecovered: !Reads.IsFailing && !Writes.IsFailing);
+                Outage?.Succeeded(HasRecovered);
                 WatchOf(kind)?.OnAnswered(clock.GetElapsedTime(begun), 0);
                 break;
             case StoreUnavailableException { IsFull: true }:

@@ -49,7 +49,8 @@ internal sealed class LogAudit(IStore store, TrackedStore known, AuditDepth dept
                 await using var opened = await place.OpenToReadAsync(token);
                 return await new LogAudit(opened, known, depth).CompareAsync(token);
             }
-            catch (Exception failure) when (failure is StoreRefusedException or EntryMissingException)
+            catch (Exception failure) when (failure is StoreRefusedException or EntryMissingException
+                && StoreFailure.Of(failure).Cause is not (FailureCause.Denied or FailureCause.Tls or FailureCause.Dns))
             {
                 return LogCondition.Changed;
             }

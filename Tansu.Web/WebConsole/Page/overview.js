@@ -11,6 +11,7 @@ const DETAILS = { tables: 'tables', connections: 'connections' };
 const affectsWrites = ({ kind, cause }) => kind === 'store' || kind === 'writes' || (kind === 'space' && cause);
 
 function health({ problem, problems, storeMicroseconds, answeringBrokers, silentBrokers, history: { timeMs, commits } }) {
+    if (problem && problems.length === 0) return element('p.banner.warning', `The last health check failed: ${problem}.`);
     if (problem) return element('p.banner.bad', `No writes since ${clock(timeMs[commits.indexOf(commits.at(-1))])}: ${problem}.`);
     if (problems.some(affectsWrites)) return element('p.banner.bad', problems.find(affectsWrites).text);
     if (problems.length > 0) return element('p.banner.bad', `Accepting writes, but ${counted(problems.length, 'problem')} detected.`);

@@ -6,6 +6,7 @@ open System.IO
 open System.Net.Http
 open System.Net.Sockets
 open System.Text.RegularExpressions
+open System.Threading.Tasks
 open Expecto
 open Npgsql
 open Serilog
@@ -50,6 +51,66 @@ let private incidents =
             ] do
             testCase name (fun () -> Expect.equal (play samples) (reported, probes) samples)
     ]
+
+let private write (measures: StoreMeasures) (outcome: Task) =
+    measures.TimeAsync(StoreRequestKind.PutObject, 1L, Func<ValueTask>(fun () -> ValueTask outcome))
+    |> ignore
+
+let private monitorOf (measures: StoreMeasures) (time: TimeProvider) =
+    RequestMonitor(measures.Writes, (fun () -> Task.FromResult true), time)
+
+/// A lock on PostgreSQL's table of entries has this effect.
+let private stalledAppend () =
+    let measures = StoreMeasures TimeProvider.System
+    let monitor = monitorOf measures TimeProvider.System
+
+    let after (seconds: int) =
+        for _ in 1..seconds do
+            write measures Task.CompletedTask
+            monitor.Sample() |> ignore
+
+        monitor.Failure
+
+    measures.Writes.OnAppending "shard-0"
+    Expect.equal (after 7) StoreFailure.Timeout "the first attempt"
+    measures.Writes.OnAppendEnded("shard-0", false)
+    measures.Writes.OnAppending "shard-0"
+    Expect.equal (after 3) StoreFailure.Timeout "the retry"
+    measures.Writes.OnAppendEnded("shard-0", true)
+    Expect.isNull (after 3) "after the append"
+
+let private partialOutage () =
+    let time, recoveries = ManualTime(), ResizeArray<TimeSpan>()
+
+    let measures =
+        StoreMeasures(time, Outage = StoreOutage(Action<_> recoveries.Add, time))
+
+    let monitor = monitorOf measures time
+
+    for letter in "xxxoxoxoxooooo" do
+        write
+            measures
+            (if letter = 'x' then
+                 Task.FromException(StoreUnavailableException "503")
+             else
+                 Task.CompletedTask)
+
+        time.Advance(TimeSpan.FromSeconds 1.0)
+        monitor.Sample() |> ignore
+
+    Expect.hasLength recoveries 1 "recoveries"
+
+let private hangingBootstrapServer () =
+    use broker = new FlagRig.FlaggedBroker([])
+    use silent = new TcpListener(Net.IPAddress.Loopback, 0)
+    silent.Start()
+    use watch = new DrillRig.SteadyWatch()
+
+    let ran =
+        (run $"{silent.LocalEndpoint},{broker.Process.Bootstrap}" [ "cluster" ]).Result
+
+    Expect.equal ran.ExitCode 0 ran.Error
+    Expect.isLessThan watch.Seconds 9.0 "less than one connect timeout"
 
 let private causes () =
     let postgres (state: string) =
@@ -174,6 +235,9 @@ let private eventNames () =
 let tests =
     testList "diagnosis" [
         incidents
+        testCase "a stalled append is a problem although other writes succeed" stalledAppend
+        testCase "single successes during an incident are no recovery" partialOutage
+        testCase "tansu cluster does not wait for a hanging bootstrap server" hangingBootstrapServer
         testCase "errors of Azure, PostgreSQL and directories have typed causes" causes
         testCase "a lost broker is listed until it is replaced, or for five minutes" lostBrokers
         testCase "a client's text cannot forge a JSON log line" jsonLine

@@ -125,6 +125,12 @@ let private otherStores () =
     let variables = ("COMPACTION_INTERVAL", "500") :: variablesOf (mock.Endpoint 0)
     use cluster = new DrillCluster(List.ofArray (flags.Split ' '), variables)
 
+    let deny =
+        failing cluster mock (fun one -> one.key.StartsWith "standby/") 403 "AccessDenied"
+
+    cluster.Drill(("standby", "denied"), deny, serveAll mock) |> ignore
+    Expect.all [ 0..2 ] (fun index -> not (cluster[index].Process.Log.Contains "missing replicated")) "no data is lost"
+
     for kind, prefix in [ "standby", "standby/"; "data-store", "data/" ] do
         let inject =
             failing cluster mock (fun one -> one.key.StartsWith prefix) 503 "SlowDown"
