@@ -13,6 +13,7 @@ internal sealed class ChangeResolver(Uploads uploads, RecordRows rows, KeyHasher
     private readonly ChangeOrder? _order = rows.ReadsChanges ? new(uploads.Log, partitions, uploads.Limits) : null;
     private readonly NullArrays? _arrays = rows.ReadsChanges ? new(uploads.Log) : null;
     private readonly Truncations _truncations = new(uploads.Log);
+    private readonly PrimaryKeys _primaryKeys = new(uploads.Log);
     private readonly DeletedKeys _deleted = new(uploads);
 
     public HeldChanges Held { get; } = new(uploads.Log, uploads.Limits);
@@ -28,6 +29,7 @@ internal sealed class ChangeResolver(Uploads uploads, RecordRows rows, KeyHasher
     public void Truncate(in KafkaRecord record)
     {
         _truncations.Add(rows.Source.TableName(), StampOf(record));
+        _primaryKeys.Truncate(rows.Source.TableName());
         Stale.Truncate(rows.Source.TableName(), StampOf(record));
     }
 
@@ -55,6 +57,11 @@ internal sealed class ChangeResolver(Uploads uploads, RecordRows rows, KeyHasher
         if (recency == Recency.Outdated)
         {
             return true;
+        }
+
+        if (_order is not null && !(deletes && _truncations.Covers(rows.Source.TableName(), stamp)))
+        {
+            _primaryKeys.Add(rows.Source.TableName(), rows.KeyNamesHash, record);
         }
 
         Stale.Repair(hash, stamp, inherits: unchanged.Length > 0);
@@ -86,6 +93,7 @@ internal sealed class ChangeResolver(Uploads uploads, RecordRows rows, KeyHasher
     {
         _order?.Mark(change);
         _arrays?.Mark(change);
+        _primaryKeys.Mark(change);
         await _deleted.StoreAsync(change, needsLookups: !Held.IsEmpty, token);
         await _truncations.ApplyAsync(uploads, change, token);
     }

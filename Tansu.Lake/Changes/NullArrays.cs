@@ -5,6 +5,7 @@ using Tansu.Schemas.Values;
 namespace Tansu.Lake.Changes;
 
 /// <summary>Finds the nulls that may be unchanged TOAST values: Debezium has no placeholder for most arrays.</summary>
+/// <remarks>A PostGIS geometry counts as such an array. It is a struct that begins with its bytes.</remarks>
 internal sealed class NullArrays(TableLog log)
 {
     private const string SmallMark = "arrays-are-small", FullMark = "identity-is-full";
@@ -18,11 +19,22 @@ internal sealed class NullArrays(TableLog log)
     /// <summary>Whether the last update had the old row, as with <c>REPLICA IDENTITY FULL</c>.</summary>
     private bool _isFull = log.Marks.GetValueOrDefault(FullMark) != 0;
 
-    /// <summary>Whether an array with this many values can be the largest value of a row that is too large.</summary>
-    public static bool MayBeToasted(Rows rows, int position, int values)
+    /// <summary>Whether an array can be the largest value of a row that is too large.</summary>
+    /// <param name="rows">The rows.</param>
+    /// <param name="position">The array's column.</param>
+    /// <param name="values">The array's values in the column's first leaf.</param>
+    public static bool MayBeToasted(Rows rows, int position, (int First, int Count) values)
     {
-        var kind = rows.Root.Parts[position].Leaves[^1].Column.Kind;
-        var bytes = 24L + ((long)values * (kind is DataKind.Decimal or DataKind.Text ? 24 : 8));
+        var slot = rows.Root.Parts[position];
+        if (slot.Column.Kind == DataKind.Struct)
+        {
+            // PostGIS keeps geometries inline until the row exceeds a page, whatever the number of columns.
+            return values.Count > 0 && slot.Leaves[0].HasBytes
+                && slot.Leaves[0].BytesAt(values.First).Length >= ToastRowBytes;
+        }
+
+        var kind = slot.Leaves[^1].Column.Kind;
+        var bytes = 24L + ((long)values.Count * (kind is DataKind.Decimal or DataKind.Text ? 24 : 8));
         return bytes >= MinToastBytes
             && bytes * rows.Columns.All.Count(column => !ColumnNames.IsReserved(column.Name)) >= ToastRowBytes;
     }
@@ -31,14 +43,14 @@ internal sealed class NullArrays(TableLog log)
     public int[] InLastRow(RecordRows rows, in KafkaRecord record)
     {
         int[] positions = [];
-        if (rows.LastEvent is not ({ ArraysWithoutPlaceholder.Count: > 0 } walker, var bindings))
+        if (rows.LastEvent is not ({ FieldsWithoutPlaceholder.Count: > 0 } walker, var bindings))
         {
             return positions;
         }
 
         _isFull = walker.Operation == "u" ? walker.HasOldRow : _isFull;
         var mayOmit = !_areSmall && !_isFull && (walker.Operation == "u" || ChangesKey(record));
-        foreach (var field in walker.ArraysWithoutPlaceholder)
+        foreach (var field in walker.FieldsWithoutPlaceholder)
         {
             if (bindings[field]?.Position is not { } position)
             {
@@ -46,7 +58,8 @@ internal sealed class NullArrays(TableLog log)
             }
 
             var slot = rows.Rows.Root.Parts[position];
-            _areSmall = _areSmall && !MayBeToasted(rows.Rows, position, slot.Leaves[^1].LastRowValues);
+            var count = slot.Leaves[0].LastRowValues;
+            _areSmall = _areSmall && !MayBeToasted(rows.Rows, position, (slot.Leaves[0].ValueCount - count, count));
             if (mayOmit && slot.Leaves[^1].Levels[^1] < slot.Level)
             {
                 positions = [.. positions, position];

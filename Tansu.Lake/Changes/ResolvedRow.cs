@@ -40,8 +40,11 @@ internal sealed class ResolvedRow(RowCells cells, int row, int[] unchanged, Reso
 
     private bool MayBeToasted(int position)
     {
-        if (_inherited.ContainsKey(position)
-            || NullArrays.MayBeToasted(cells.Rows, position, cells.ValueCount(row, position)))
+        // After a change of type, the value is in another column of the same field.
+        var field = FieldAt(position);
+        if (Enumerable.Range(0, cells.Rows.Root.Parts.Length).Any(other => FieldAt(other) == field
+            && (_inherited.ContainsKey(other)
+                || NullArrays.MayBeToasted(cells.Rows, other, cells.ValuesOf(row, other)))))
         {
             return true;
         }
@@ -52,11 +55,13 @@ internal sealed class ResolvedRow(RowCells cells, int row, int[] unchanged, Reso
         return cells.RestOf(row).IndexOf(report.ToJson().AsSpan(1..^1)) >= 0;
     }
 
-    private void Report(int position, RestValues missing) =>
-        missing.Add([ColumnNames.OriginOf(cells.Rows.Root.Parts[position].Column).Field], Placeholders.Json);
+    private string FieldAt(int position) => ColumnNames.OriginOf(cells.Rows.Root.Parts[position].Column).Field;
+
+    private void Report(int position, RestValues missing) => missing.Add([FieldAt(position)], Placeholders.Json);
 
     private void Write(Rows target, RestValues missing, bool inherits)
     {
+        var unfit = new RestValues();
         target.BeginRow(inherits ? Rows.MaxRowBytes : int.MaxValue);
         foreach (var (position, slot) in target.Root.Parts.Index())
         {
@@ -67,6 +72,7 @@ internal sealed class ResolvedRow(RowCells cells, int row, int[] unchanged, Reso
             else if (inherits && earlier is { } found)
             {
                 found.Cells.Copy(found.Row, position, target);
+                unfit.AddPartsOf(FieldAt(position), found.Cells.RestOf(found.Row));
                 if (cells.IsNull(row, position))
                 {
                     Report(position, missing);
@@ -79,11 +85,12 @@ internal sealed class ResolvedRow(RowCells cells, int row, int[] unchanged, Reso
             }
         }
 
-        if (!missing.IsEmpty)
+        if (!missing.IsEmpty || !unfit.IsEmpty)
         {
             var rest = (Leaf)target.SlotOf(InferredValues.Rest)!;
             rest.Undo(target.Count);
-            rest.Bytes(missing.ToJson(cells.RestOf(row)));
+            var known = unfit.IsEmpty ? cells.RestOf(row) : unfit.ToJson(cells.RestOf(row));
+            rest.Bytes(missing.IsEmpty ? known : missing.ToJson(known));
         }
     }
 }

@@ -13,6 +13,9 @@ public sealed partial class RecordRows
     /// <summary>The source of the last change event. The caller clears it before each record.</summary>
     internal ChangeSource Source { get; } = new();
 
+    /// <summary>The <see cref="KeyFields.NamesHash"/> of the last record, which the caller sets.</summary>
+    internal long KeyNamesHash { get; set; }
+
     /// <summary>The number of rows so far that lack one of the source's values in its column.</summary>
     internal int UnfitRows { get; private set; }
 

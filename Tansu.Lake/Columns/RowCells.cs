@@ -14,12 +14,16 @@ internal sealed class RowCells(Rows rows)
     public bool IsNull(int row, int position) =>
         LeafAt(position).Levels[_starts[LeafAt(position)][row].Level] < rows.Root.Parts[position].Level;
 
-    /// <summary>The number of values that are not null, such as the elements of a list.</summary>
-    public int ValueCount(int row, int position) => ValueCount(row, LeafAt(position));
+    /// <summary>The range of a row's values in the first leaf of a column, such as the elements of a list.</summary>
+    public (int First, int Count) ValuesOf(int row, int position)
+    {
+        var leaf = rows.Root.Parts[position].Leaves[0];
+        return (_starts[leaf][row].Value, ValueCount(row, leaf));
+    }
 
     /// <summary>Whether the column at a position is neither null nor a placeholder.</summary>
-    public bool HasValue(int row, int position) => !IsNull(row, position)
-        && !Placeholders.Matches(LeafAt(position), _starts[LeafAt(position)][row].Value, ValueCount(row, position));
+    public bool HasValue(int row, int position) => !IsNull(row, position) && LeafAt(position) is var leaf
+        && !Placeholders.Matches(leaf, _starts[leaf][row].Value, ValueCount(row, leaf));
 
     /// <summary>The text of <c>kafka_rest</c>; empty for none.</summary>
     public ReadOnlySpan<byte> RestOf(int row) =>

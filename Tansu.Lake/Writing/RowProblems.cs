@@ -20,9 +20,10 @@ public static class RowProblems
     public static bool Includes(string problem) => problem.StartsWith(Opening, StringComparison.Ordinal);
 
     /// <summary>Adds the marks to a complete commit of records.</summary>
-    internal static void Mark(TableLog log, TableChange change, bool hasKeylessChanges)
+    internal static void Mark(TableLog log, TableChange change, bool readsChanges, bool hasKeylessChanges)
     {
-        var hasDead = change.Marks.ContainsKey(DeadLetters.CountMark);
+        // Change events with a key are reported by StaleKeys, and only until their repair.
+        var hasDead = readsChanges ? hasKeylessChanges : change.Marks.ContainsKey(DeadLetters.CountMark);
         if (hasDead && log.Status.Rows == 0 && change.Added.Count == 0)
         {
             change.Marks[OnlyDeadMark] = 1;
@@ -45,7 +46,7 @@ public static class RowProblems
 
     internal static string Of(TableLog log, DateTimeOffset now)
     {
-        List<string> problems = [.. StaleKeys.ProblemsOf(log)];
+        List<string> problems = [.. PrimaryKeys.ProblemsOf(log), .. StaleKeys.ProblemsOf(log)];
         var dead = log.Marks.GetValueOrDefault(DeadLetters.CountMark);
         var isOnlyDead = log.Status.Rows == 0 && log.Marks.GetValueOrDefault(OnlyDeadMark) != 0;
         if (dead > 0 && ((isOnlyDead && problems.Count == 0) || IsRecent(DeadTimeMark)))

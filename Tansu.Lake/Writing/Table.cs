@@ -200,7 +200,7 @@ public sealed class Table
                 }
 
                 change.Time = _clock.GetUtcNow();
-                RowProblems.Mark(_log, change, hasKeylessChanges);
+                RowProblems.Mark(_log, change, _settings.ReadsChanges, hasKeylessChanges);
                 Rhythm.NoteCommit(change.Added.Count);
                 return (!_settings.IsUpsert || await AreSettingsCurrentAsync(token))
                     && await _log.CommitAsync(change, token)

@@ -93,9 +93,11 @@ internal sealed class Translator
     /// <returns>The effect, the value of <c>kafka_key</c>, and the reason if the record is a dead letter.</returns>
     public (RowEffect Effect, ReadOnlyMemory<byte>? Key, string? Reason) Add(KafkaRecord record, string? problem)
     {
+        Rows.KeyNamesHash = 0;
         if (IsByFields && FieldsOf(record) is { } fields)
         {
             record = record with { Key = fields };
+            Rows.KeyNamesHash = _keys.NamesHash;
         }
 
         DetectEnvelope(record);

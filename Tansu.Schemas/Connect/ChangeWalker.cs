@@ -38,9 +38,9 @@ public sealed class ChangeWalker : DatumWalker
         _events = events;
         var row = after < 0 ? new DataType("after", DataKind.Struct) : fields[after];
         var others = Array.ConvertAll(fields, one => source?.SinkOf(one) ?? UnusedSink.Instance);
-        ArraysWithoutPlaceholder =
+        FieldsWithoutPlaceholder =
             [.. row.Parts.Index().Where(one => LacksPlaceholder(one.Item)).Select(one => one.Index)];
-        if (ArraysWithoutPlaceholder.Count > 0
+        if (FieldsWithoutPlaceholder.Count > 0
             && Array.FindIndex(fields, one => one.Name == "before") is >= 0 and var before)
         {
             others[before] = _before;
@@ -58,10 +58,10 @@ public sealed class ChangeWalker : DatumWalker
     /// <summary>Whether the last event had a row.</summary>
     public bool HasRow => _envelope.Row.HasBegun;
 
-    /// <summary>The indexes of the row's arrays whose unchanged TOAST values Debezium sends as null.</summary>
-    public List<int> ArraysWithoutPlaceholder { get; }
+    /// <summary>The indexes of the row's fields whose unchanged TOAST values Debezium sends as null.</summary>
+    public List<int> FieldsWithoutPlaceholder { get; }
 
-    /// <summary>Whether the last event had a row <c>before</c>. Only known for rows with such arrays.</summary>
+    /// <summary>Whether the last event had a row <c>before</c>. Only known for rows with such fields.</summary>
     public bool HasOldRow => _before.HasBegun;
 
     /// <summary>The values of the last row that do not fit their columns.</summary>
@@ -77,9 +77,10 @@ public sealed class ChangeWalker : DatumWalker
     public static ChangeWalker Of(JsonElement schema, Func<string, bool> mayBeText) =>
         new(new JsonWalker(schema), mayBeText);
 
-    /// <summary>Whether the fields are those of a heartbeat, a transaction marker, DDL or a message.</summary>
+    /// <summary>Whether the fields make a heartbeat, transaction marker, notification, DDL or message.</summary>
     internal static bool IsMetadata(HashSet<string> fields) => fields.SetEquals(["ts_ms"])
         || fields.IsSupersetOf(["status", "id", "event_count", "data_collections"])
+        || fields.IsSupersetOf(["id", "type", "aggregate_type", "additional_data"])
         || fields.IsSupersetOf(["source", "ddl"])
         || fields.IsSupersetOf(["source", "op", "message"]);
 
@@ -91,8 +92,9 @@ public sealed class ChangeWalker : DatumWalker
         _events.Walk(datum, isFramed, _envelope);
     }
 
-    private static bool LacksPlaceholder(DataType type) => type is { Kind: DataKind.List, Parts: [var item] }
-        && item is not
+    private static bool LacksPlaceholder(DataType type) => type is not { Kind: DataKind.List, Parts: [var item] }
+        ? type.Parts is [{ Name: "wkb" }, { Name: "srid" }, ..]
+        : item is not
         {
             Kind: DataKind.Int or DataKind.Long or DataKind.Text or DataKind.Bytes or DataKind.Date,
             Connect: null or

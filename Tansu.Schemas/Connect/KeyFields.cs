@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
+using Tansu.Codec.Records;
 using Tansu.Schemas.Avro;
 using Tansu.Schemas.Json;
 using Tansu.Schemas.Values;
@@ -26,6 +27,9 @@ public sealed class KeyFields
     /// <summary>The forms in which the table spells its keys.</summary>
     public KeyForms Forms { get; } = new();
 
+    /// <summary>An odd hash of the field names of the last decoded key; 0 if the key may have left one out.</summary>
+    public long NamesHash { get; private set; }
+
     /// <summary>The fields of a key by Kafka Connect's JsonConverter; null unless it is a JSON object.</summary>
     public byte[]? OfJson(ReadOnlyMemory<byte> key)
     {
@@ -37,6 +41,7 @@ public sealed class KeyFields
 
         var (schema, payload) = ConnectJson.Split(document.RootElement);
         var fields = schema.ValueKind == JsonValueKind.Object ? FieldsOf(schema) : null;
+        NamesHash = HashNames(payload);
         return Encoding.UTF8.GetBytes(TextOf(payload, fields, quotesLongs: false));
     }
 
@@ -71,6 +76,8 @@ public sealed class KeyFields
             }
 
             using var document = text.Length <= MaxBytes ? PlainJson.Parse(text) : null;
+            NamesHash = document?.RootElement is { ValueKind: JsonValueKind.Object } root
+                && root.GetPropertyCount() == FieldsOf(schema)?.Count ? HashNames(root) : 0;
             return document is null
                 ? null
                 : Encoding.UTF8.GetBytes(
@@ -84,6 +91,27 @@ public sealed class KeyFields
         {
             _buffer.Trim();
         }
+    }
+
+    private static long HashNames(JsonElement key)
+    {
+        if (key.ValueKind != JsonValueKind.Object)
+        {
+            return 0;
+        }
+
+        var hash = 1L;
+        foreach (var member in key.EnumerateObject())
+        {
+            if (member.Value.ValueKind == JsonValueKind.Null)
+            {
+                return 0;
+            }
+
+            hash += 2L * Crc32C.Compute(JsonMarshal.GetRawUtf8PropertyName(member));
+        }
+
+        return hash;
     }
 
     private bool TryLearnEnvelope(ReadOnlySpan<byte> key)

@@ -1,6 +1,8 @@
 using System.Buffers;
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using Tansu.Codec.Text;
+using Tansu.Schemas.Json;
 
 namespace Tansu.Schemas.Values;
 
@@ -20,17 +22,26 @@ public sealed class RestValues
 
     /// <summary>Adds a value under the fields and indexes that lead to it.</summary>
     /// <exception cref="SchemaException">The values are too large.</exception>
-    public void Add(IEnumerable<string> path, ReadOnlySpan<byte> json)
+    public void Add(IEnumerable<string> path, ReadOnlySpan<byte> json) =>
+        AddMember(Encode(string.Concat(path.Select(StepOf))), json);
+
+    /// <summary>Copies the values inside one field from another row's result, which may be empty.</summary>
+    /// <exception cref="SchemaException">The values are too large.</exception>
+    public void AddPartsOf(string field, ReadOnlySpan<byte> other)
     {
-        var pointer = string.Concat(path.Select(StepOf));
-        _members ??= new();
-        _members.Write(_members.WrittenCount == 0 ? "\""u8 : ",\""u8);
-        _members.Write(JsonEncodedText.Encode(pointer, JsonOutput.Relaxed.Encoder).EncodedUtf8Bytes);
-        _members.Write("\":"u8);
-        _members.Write(json);
-        if (_members.WrittenCount > MaxBytes)
+        using var document = other is [(byte)'{', ..] ? PlainJson.Parse(other.ToArray()) : null;
+        if (document is null)
         {
-            throw new SchemaException($"the values that fit no column need more than {MaxBytes >> 20} MiB");
+            return;
+        }
+
+        var prefix = Encode(StepOf(field) + "/");
+        foreach (var member in document.RootElement.EnumerateObject())
+        {
+            if (JsonMarshal.GetRawUtf8PropertyName(member).StartsWith(prefix))
+            {
+                AddMember(JsonMarshal.GetRawUtf8PropertyName(member), JsonMarshal.GetRawUtf8Value(member.Value));
+            }
         }
     }
 
@@ -42,4 +53,20 @@ public sealed class RestValues
     // A schema's field may have half a surrogate pair, which the encoder rejects.
     private static string StepOf(string field) => "/" + string.Concat(field.EnumerateRunes())
         .Replace("~", "~0", StringComparison.Ordinal).Replace("/", "~1", StringComparison.Ordinal);
+
+    private static ReadOnlySpan<byte> Encode(string pointer) =>
+        JsonEncodedText.Encode(pointer, JsonOutput.Relaxed.Encoder).EncodedUtf8Bytes;
+
+    private void AddMember(ReadOnlySpan<byte> name, ReadOnlySpan<byte> json)
+    {
+        _members ??= new();
+        _members.Write(_members.WrittenCount == 0 ? "\""u8 : ",\""u8);
+        _members.Write(name);
+        _members.Write("\":"u8);
+        _members.Write(json);
+        if (_members.WrittenCount > MaxBytes)
+        {
+            throw new SchemaException($"the values that fit no column need more than {MaxBytes >> 20} MiB");
+        }
+    }
 }

@@ -60,18 +60,79 @@ let tests =
             Expect.isMatch (problemAfter 23.0 both) "2 so far.*1 so far.*kafka_rest" "within a day"
             Expect.isEmpty (problemAfter 2.0 [ event "d" 1 "null" ]) "after a day")
 
-        forFormats "heartbeats, transaction markers, DDL and messages are skipped" (fun kind ->
+        forFormats "heartbeats, transaction markers, notifications, DDL and messages are skipped" (fun kind ->
             let feed = Feed kind
 
             feed.Send [
                 keyed 1 (enveloped [ "ts_ms", "'int64'" ] "{'ts_ms':1}")
                 keyed 1 "{'status':'BEGIN','id':'7:9','event_count':null,'data_collections':null,'ts_ms':1}"
                 { keyed 1 "{'source':{},'databaseName':'shop','ddl':'DROP TABLE t'}" with Key = null }
+                keyed 1 "{'id':'a','type':'STARTED','aggregate_type':'Initial Snapshot','additional_data':{}}"
                 keyed 1 "{'op':'m','source':{},'message':{}}"
             ]
 
             let table = feed.Table
             Expect.equal (table.Status.Rows, table.Status.DeadLetters, table.RowProblem) (0L, 0L, "") "the status")
+
+        forFormats "a tombstone dismisses a stray record in an empty table" (fun kind ->
+            let feed = Feed kind
+            feed.Send [ keyed 1 "?" ]
+            Expect.stringContains feed.Table.RowProblem "dead letters" "the problem"
+            feed.Send [ keyed 1 null ]
+            Expect.isEmpty feed.Table.RowProblem "after the tombstone")
+
+        forFormats "other key columns are a problem while rows with the old ones may remain" (fun kind ->
+            let at op (table: string) key = { from 0 op 0 1 $"'table':'{table}'" 0 with Key = key }
+            let first, added = at "c" "eu" "{'a':1,'b':1}", at "u" "eu" "{'a':1,'b':1,'c':1}"
+            let reported = "primary key columns changed .at partition 0, offset 1"
+
+            for name, changes, expected in
+                [
+                    "an added column", [ added; added ], reported
+                    "a renamed column", [ at "d" "eu" "{'a':1,'c':1}" ], reported
+                    "another order", [ at "u" "eu" "{'b':1,'a':1}" ], "^$"
+                    "a null", [ at "u" "eu" "{'a':1,'b':1,'c':null}" ], "^$"
+                    "another table", [ at "c" "us" "{'c':1}"; first ], "^$"
+                    "an empty table", [ at "d" "eu" first.Key; added ], "^$"
+                    "a truncation", [ added; at "c" "us" "{'c':1}"; at "t" "eu" null; added ], "^$"
+                    "another table's truncation", [ added; at "t" "us" null ], reported
+                ] do
+                let feed = Feed kind
+                first :: changes |> List.iter (List.singleton >> feed.Send)
+                Expect.isMatch feed.Table.RowProblem expected name)
+
+        forFormats "a null after a large geometry keeps it and is reported" (fun kind ->
+            let map = "'map','keys':{'type':'string'},'values':{'type':'string'}"
+
+            let update =
+                typed [ "g", structOf [ "wkb", "'bytes'"; "srid", "'int32'"; "extensions", map ] ]
+
+            let shape length =
+                $"{{'wkb':'{String('A', length)}','srid':4326,'extensions':{{'a':'b'}}}}"
+
+            let changes = [
+                for id, length in [ 1, 12000; 2, 1000 ] do
+                    update id $"{{'g':{shape length}}}"
+                    update id "{'g':null}"
+            ]
+
+            expectAfter kind "g,kafka_rest" changes [ $"{shape 12000}|{{'/g':'{placeholder}'}}"; "|" ] "the rows")
+
+        forFormats "an omitted array is reported after a change of its type" (fun kind ->
+            let update scale (value: string) =
+                typed [ "a", $"'array','items':{{'type':{decimalOf 12 scale}}}" ] 1 $"{{'a':{value}}}"
+
+            let large = "[" + String.concat "," (List.replicate 200 "1") + "]"
+            let changes = [ update 2 large; update 4 "null"; update 4 "null" ]
+            expectAfter kind "kafka_rest" changes [ $"{{'/a':'{placeholder}'}}" ] "the report")
+
+        forFormats "an unchanged array keeps its elements that do not fit" (fun kind ->
+            let date = timeOf "int32" "Date"
+            let update = typed [ "a", $"'array','items':{{'type':{date}}}"; "ab", date ] 1
+            let codes = placeholder |> Seq.map (int >> string) |> String.concat ","
+            let unchanged = update $"{{'a':[{codes}],'ab':1}}"
+            let changes = [ update "{'a':[1,4000000],'ab':4000000}"; unchanged; unchanged ]
+            expectAfter kind "kafka_rest" changes [ "{'/a/1':4000000}" ] "the exact value")
 
         forFormats "a key survives a change of its type, and differs from its neighbours" (fun kind ->
             let millis, micros = timeOf "int64" "Timestamp", timeOf "int64" "MicroTimestamp"
