@@ -74,8 +74,8 @@ public sealed class RequestMonitor
         }
 
         // The first success after an incident logs the end of the outage, and an idle broker would have none.
-        var hasEnded = _outcomes.HasIncident && !_incident.IsReported;
-        _outcomes.HasIncident = _incident.IsReported;
+        var hasEnded = _outcomes.HasIncident && _incident.AgeSamples == 0;
+        _outcomes.HasIncident = _incident.IsReported || _incident.FailedRequests > 2;
         if ((_incident.IsProbeDue || hasEnded) && Volatile.Read(ref _probes) < MaxProbes)
         {
             _ = ProbeAsync();

@@ -27,7 +27,7 @@ internal sealed class RequestOutcomes
     /// <summary>Whether the most recent outcome is a failure.</summary>
     public bool IsFailing => _sample.IsFailing;
 
-    /// <summary>Whether the failures are reported as a problem, which a single success does not end.</summary>
+    /// <summary>Whether requests keep failing, so that a single success is no recovery.</summary>
     public bool HasIncident { get; set; }
 
     public void OnAppending(string log)
