@@ -1,5 +1,6 @@
 using Tansu.Lake.Columns;
 using Tansu.Schemas;
+using Tansu.Schemas.Json;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Changes;
@@ -72,7 +73,9 @@ internal sealed class ResolvedRow(RowCells cells, int row, int[] unchanged, Reso
             else if (inherits && earlier is { } found)
             {
                 found.Cells.Copy(found.Row, position, target);
-                unfit.AddPartsOf(FieldAt(position), found.Cells.RestOf(found.Row));
+                var text = found.Cells.RestOf(found.Row);
+                using var earlierRest = text.IsEmpty ? null : PlainJson.Parse(text.ToArray());
+                unfit.AddPartsOf(FieldAt(position), earlierRest);
                 if (cells.IsNull(row, position))
                 {
                     Report(position, missing);

@@ -2,7 +2,6 @@ using System.Buffers;
 using System.Runtime.InteropServices;
 using System.Text.Json;
 using Tansu.Codec.Text;
-using Tansu.Schemas.Json;
 
 namespace Tansu.Schemas.Values;
 
@@ -25,18 +24,17 @@ public sealed class RestValues
     public void Add(IEnumerable<string> path, ReadOnlySpan<byte> json) =>
         AddMember(Encode(string.Concat(path.Select(StepOf))), json);
 
-    /// <summary>Copies the values inside one field from another row's result, which may be empty.</summary>
+    /// <summary>Copies the values inside one field from another row's result, if it has one.</summary>
     /// <exception cref="SchemaException">The values are too large.</exception>
-    public void AddPartsOf(string field, ReadOnlySpan<byte> other)
+    public void AddPartsOf(string field, JsonDocument? other)
     {
-        using var document = other is [(byte)'{', ..] ? PlainJson.Parse(other.ToArray()) : null;
-        if (document is null)
+        if (other is not { RootElement.ValueKind: JsonValueKind.Object })
         {
             return;
         }
 
         var prefix = Encode(StepOf(field) + "/");
-        foreach (var member in document.RootElement.EnumerateObject())
+        foreach (var member in other.RootElement.EnumerateObject())
         {
             if (JsonMarshal.GetRawUtf8PropertyName(member).StartsWith(prefix))
             {

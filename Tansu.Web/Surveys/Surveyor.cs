@@ -101,7 +101,7 @@ internal sealed class Surveyor(
             return null;
         }
 
-        // This deadline is too short to tell a slow store from one that hangs.
+        // The deadline is too short to tell a slow store from one that hangs.
         var problem = KnownProblems.OfReads(failure, begun) with { Brokers = [OwnName] };
         return failure == StoreFailure.Timeout
             ? problem with { Text = $"A test read from the store timed out after {StoreTimeout.TotalSeconds} s." }

@@ -2,7 +2,9 @@
 module Tansu.PropertyTests.Lake.SourceRows
 
 open System
+open System.Runtime.InteropServices
 open Expecto
+open Tansu.Lake.Changes
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Lake.TableRig
 open Tansu.PropertyTests.Lake.ChangeRig
@@ -33,6 +35,16 @@ let private placeholder = "__debezium_unavailable_value"
 
 let tests =
     testList "rows of the source" [
+        testCase "the layout of a key's note in a work file does not change" (fun () ->
+            let stored =
+                Array.collect (fun (value: int64) -> BitConverter.GetBytes value) [| 2L; 3L; 4L; 5L; 6L; 7L; 8L; 1L |]
+
+            let stamp =
+                ChangeStamp(Partition = 2, TimestampMs = 3L, Position = 4L, CommitMs = 5L, EmitNs = 6L)
+
+            let note = KeyNote(stamp, Offset = 7L, Table = 8L, IsDeadLetter = true)
+            Expect.equal (MemoryMarshal.Read<KeyNote>(ReadOnlySpan stored)) note "the note")
+
         forFormats "a wide decimal is exact text, unless its field already has a decimal column" (fun kind ->
             let exact = "150000000." + String('0', 30)
 

@@ -497,7 +497,7 @@ let private lostEnd =
             Expect.equal
                 (readAll ())
                 [
-                    "topic t, partition 0: after compaction the broker has no records from offset 1 to its end at 3"
+                    "topic t, partition 0: after compaction the broker has no records from offset 1 to the end offset 3"
                 ]
                 "with compaction")
 

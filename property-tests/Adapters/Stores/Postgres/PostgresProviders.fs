@@ -151,7 +151,7 @@ let private supabase =
 
             Expect.stringEnds
                 (List.exactlyOne notices)
-                "owner run: REVOKE ALL ON tansu_entry FROM anon"
+                "as their owner: REVOKE ALL ON tansu_entry FROM anon"
                 "not the owner"
 
             let! notices = noticesOf (server.Url database)
