@@ -39,10 +39,10 @@ let tests =
             let stored =
                 Array.collect (fun (value: int64) -> BitConverter.GetBytes value) [| 2L; 3L; 4L; 5L; 6L; 7L; 8L; 1L |]
 
-            let stamp =
-                ChangeStamp(Partition = 2, TimestampMs = 3L, Position = 4L, CommitMs = 5L, EmitNs = 6L)
+            let stamp = ChangeStamp(2, 3L, 4L, 5L, 6L)
 
-            let note = KeyNote(stamp, Offset = 7L, Table = 8L, IsDeadLetter = true)
+            let note = KeyNote(stamp, 7L, 8L, true)
+            Expect.equal sizeof<KeyNote> stored.Length "bytes"
             Expect.equal (MemoryMarshal.Read<KeyNote>(ReadOnlySpan stored)) note "the note")
 
         forFormats "a wide decimal is exact text, unless its field already has a decimal column" (fun kind ->
