@@ -265,9 +265,8 @@ public sealed partial class StandbyKeeper
         }
 
         _progress.OnFailure(failure);
-        return Pause.Of(isRepeated && failure is not (StoreUnavailableException or TimeoutException)
-            ? RefusalPause
-            : FailurePause);
+        var isOutage = failure is StoreUnavailableException or TimeoutException || StoreFailure.Of(failure).IsOfAccess;
+        return Pause.Of(isRepeated && !isOutage ? RefusalPause : FailurePause);
     }
 
     /// <summary>

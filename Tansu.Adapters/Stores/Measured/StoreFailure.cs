@@ -58,6 +58,9 @@ public sealed record StoreFailure(FailureCause Cause, int? Status = null, string
     /// <summary>The cause's name in metrics and JSON.</summary>
     public string CauseName => CauseNames[(int)Cause];
 
+    /// <summary>Whether the broker could not access the store, which says nothing about the store's content.</summary>
+    public bool IsOfAccess => Cause is FailureCause.Denied or FailureCause.Tls or FailureCause.Dns;
+
     /// <summary>The cause with status and code, such as <c>throttled, HTTP 503 SlowDown</c>.</summary>
     public string Summary => Status is not null ? $"{CauseName}, HTTP {Status} {Code}".TrimEnd()
         : Code is not null ? $"{CauseName}, {Code}"

@@ -50,7 +50,7 @@ internal sealed class LogAudit(IStore store, TrackedStore known, AuditDepth dept
                 return await new LogAudit(opened, known, depth).CompareAsync(token);
             }
             catch (Exception failure) when (failure is StoreRefusedException or EntryMissingException
-                && StoreFailure.Of(failure).Cause is not (FailureCause.Denied or FailureCause.Tls or FailureCause.Dns))
+                && !StoreFailure.Of(failure).IsOfAccess)
             {
                 return LogCondition.Changed;
             }
