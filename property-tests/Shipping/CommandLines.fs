@@ -185,7 +185,7 @@ let tests =
                     for flag in Tansu.CommandLine.BrokerFlags.All do
                         flag.Name
                         // The broker reads all flags before it refuses the value of the last one.
-                        "x"
+                        if flag.Name = "--kafka-config" then "env" else "x"
                 ]
 
                 let! built = runBuilt scratch.Path [] ("broker" :: arguments)
