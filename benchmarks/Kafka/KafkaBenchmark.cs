@@ -80,7 +80,7 @@ internal static class KafkaBenchmark
             () => hasSmallRecords ? BulkLoad.WriteAndRead(few, recordBytes: 100, duration) : [],
             () => SerialLoad.Write(few, clients: 50, duration),
             () => SerialLoad.Write(few, clients: 1, duration),
-            () => [SerialLoad.Floor(directory, duration / 2)],
+            () => [SerialLoad.Floor(Directory.CreateDirectory($"{directory}/{Guid.NewGuid()}").FullName, duration / 2)],
             () => SerialLoad.WriteToReader(few, duration),
             () => BulkLoad.WriteAndRead(many, recordBytes: 1000, duration),
         ];

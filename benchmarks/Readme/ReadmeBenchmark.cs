@@ -64,7 +64,7 @@ internal static class ReadmeBenchmark
     {
         var plain = await PartitionCapacity.CountAsync(isIdempotent: false);
         var idempotent = await PartitionCapacity.CountAsync(isIdempotent: true);
-        Place("Tansu");
+        Place("Install", "docs/getting-started/install.md");
         Console.WriteLine($"The native binary has {new FileInfo(OtherProcess.BrokerProgram).Length / 1e6:F1} MB.");
         Place("Limits");
         Console.WriteLine(
