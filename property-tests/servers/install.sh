@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|spark`.
+#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|spark|strace|debootstrap|podman`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet into this clone.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
@@ -55,7 +55,7 @@ conda() {
 pyarrow=(pyarrow-core=25 libarrow-dataset libparquet)
 
 case "${1:-}" in
-kcat | openssl | shellcheck | mypy | jq) packages "$1" "$1" ;;
+kcat | openssl | shellcheck | mypy | jq | strace) packages "$1" "$1" ;;
 # Only unpack the package: installing it would start a server.
 promtool)
     PATH="$PATH:../../artifacts/prometheus/usr/bin" type promtool >/dev/null 2>&1 && exit 0
@@ -66,6 +66,16 @@ promtool)
     dpkg-deb --extract ./*.deb .
     ;;
 iproute2) packages ip iproute2 ;;
+debootstrap) packages "debootstrap /usr/share/keyrings/debian-archive-keyring.gpg" debootstrap debian-archive-keyring ;;
+podman)
+    packages "podman crun ip iptables" podman crun iproute2 iptables
+    if [[ "$(podman --version)" == *" 4."* ]]; then
+        packages "dnsmasq /usr/lib/cni/dnsname /usr/lib/cni/bridge" dnsmasq-base containernetworking-plugins \
+            golang-github-containernetworking-plugin-dnsname
+    else
+        packages "nft /usr/lib/podman/aardvark-dns" nftables netavark aardvark-dns
+    fi
+    ;;
 java) packages javac openjdk-17-jdk-headless ;;
 postgres) packages /usr/lib/postgresql/15/bin/initdb postgresql-15 ;;
 pgbouncer) packages pgbouncer pgbouncer ;;
