@@ -65,6 +65,14 @@ let tests =
             Expect.stringContains found "SC2086" "the check sees a fault"
             expectClean [ "shellcheck"; "--external-sources"; "--source-path=SCRIPTDIR" ] isShellScript
 
+        // The native build compiles them with gcc's warnings as errors.
+        testCase "C files pass clang-format"
+        <| fun () ->
+            Machine.need "clang-format"
+            let clangFormat = [ "clang-format"; "--dry-run"; "--Werror" ]
+            Expect.notEqual (fst (run clangFormat "int  x;\n")) 0 "the check sees a fault"
+            expectClean clangFormat _.EndsWith(".c")
+
         testCase "the workflow passes actionlint"
         <| fun () ->
             List.iter Machine.need [ "shellcheck"; "actionlint" ]
