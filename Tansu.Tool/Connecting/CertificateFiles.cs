@@ -68,10 +68,10 @@ internal static class CertificateFiles
             }
             else
             {
-                authorities = X509CertificateLoader.LoadPkcs12Collection(content, password);
+                authorities = TlsKeys.LoadPkcs12(content, password);
             }
         }
-        catch (CryptographicException failure)
+        catch (Exception failure) when (failure is CryptographicException or NotSupportedException)
         {
             throw Unreadable(setting, failure);
         }
@@ -102,7 +102,7 @@ internal static class CertificateFiles
             }
             else
             {
-                all = X509CertificateLoader.LoadPkcs12Collection(content, password ?? keyPassword);
+                all = TlsKeys.LoadPkcs12(content, password ?? keyPassword);
                 own = all.FirstOrDefault(certificate => certificate.HasPrivateKey);
             }
 
@@ -110,7 +110,7 @@ internal static class CertificateFiles
                 ? throw ClientProtection.Refuse($"{setting} has no private key")
                 : SslStreamCertificateContext.Create(own, all, offline: true);
         }
-        catch (Exception failure) when (failure is CryptographicException or ArgumentException)
+        catch (Exception failure) when (failure is CryptographicException or ArgumentException or NotSupportedException)
         {
             throw Unreadable(setting, failure);
         }
@@ -128,5 +128,9 @@ internal static class CertificateFiles
     }
 
     private static KafkaClientException Unreadable(string setting, Exception failure) =>
-        ClientProtection.Refuse($"{setting} cannot be read, or its password is wrong: {failure.Message.TrimEnd('.')}", failure);
+        ClientProtection.Refuse(
+            failure is NotSupportedException
+                ? $"{setting} {failure.Message}"
+                : $"{setting} cannot be read, or its password is wrong: {failure.Message.TrimEnd('.')}",
+            failure);
 }

@@ -3,6 +3,7 @@ using System.Formats.Asn1;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using Tansu.Codec.Platform;
 
 namespace Tansu.Host.Network;
 
@@ -35,6 +36,10 @@ internal static class JavaKeystore
             {
                 last = failure;
             }
+            catch (NotSupportedException failure)
+            {
+                throw new TlsFileException($"{path}: the keystore {failure.Message}", failure);
+            }
         }
 
         throw new TlsFileException($"{path}: the keystore is corrupt, or its password is wrong", last);
@@ -42,7 +47,7 @@ internal static class JavaKeystore
 
     private static List<string> OfPkcs12(byte[] bytes, string password)
     {
-        var all = X509CertificateLoader.LoadPkcs12Collection(bytes, password, X509KeyStorageFlags.Exportable);
+        var all = TlsKeys.LoadPkcs12(bytes, password);
         var own = all.FirstOrDefault(static one => one.HasPrivateKey);
         using var key = (AsymmetricAlgorithm?)own?.GetRSAPrivateKey() ?? own?.GetECDsaPrivateKey();
         return
