@@ -14,7 +14,17 @@ using Tansu.Tool.Terminal;
 var startedAt = Stopwatch.GetTimestamp();
 ThisProcess.WriteUtf8();
 var version = ProgramVersion.Text;
-var folder = Environment.CurrentDirectory;
+string folder;
+try
+{
+    folder = Environment.CurrentDirectory;
+}
+catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+{
+    Warn("tansu: the working directory was deleted or is inaccessible; change to another one");
+    return 1;
+}
+
 if (TrialBroker.IsThisProcess)
 {
     // A `.env` file may have the settings of a real broker. No such file can lie below the program's own.
@@ -104,6 +114,6 @@ static void Publish(IReadOnlyDictionary<string, string> dotEnv)
 {
     foreach (var (name, value) in dotEnv)
     {
-        Environment.SetEnvironmentVariable(name, value);
+        ThisProcess.SetVariable(name, value);
     }
 }

@@ -41,6 +41,9 @@ internal static unsafe partial class Libc
     public static partial void Exit(int code);
 
     // The functions below are called only on Linux.
+    [LibraryImport("libc", EntryPoint = "setenv", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int SetEnvironment(string name, string value, int overwrite);
+
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     public static partial int FDataSync(SafeFileHandle handle);
 

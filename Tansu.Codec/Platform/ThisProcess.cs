@@ -13,6 +13,18 @@ public static class ThisProcess
     /// <summary>Changes the bytes of one argument or variable in place.</summary>
     public delegate void Editor(Span<byte> text);
 
+    /// <summary>Sets an environment variable for .NET and for OpenSSL. Call it before other threads read any.</summary>
+    public static void SetVariable(string name, string value)
+    {
+        Environment.SetEnvironmentVariable(name, value);
+
+        // On Unix, .NET changes only its own copy of the environment.
+        if (OperatingSystem.IsLinux() && name.StartsWith("SSL_CERT_", StringComparison.Ordinal))
+        {
+            _ = Libc.SetEnvironment(name, value, overwrite: 1);
+        }
+    }
+
     /// <summary>
     /// Makes <see cref="Console"/> write UTF-8 and line feeds, so that pipes and files get the same bytes on every
     /// system. Windows would use a code page, which lacks most letters.

@@ -149,7 +149,8 @@ internal static class S3Errors
         if (Find<HttpRequestException>(error) is { HttpRequestError: HttpRequestError.SecureConnectionError } insecure)
         {
             return $"the TLS handshake with {settings.Where} failed ({OneLine(insecure.GetBaseException().Message)}); "
-                + "check the endpoint's scheme (https or http), port and certificate.";
+                + "check the endpoint's scheme (https or http), port and certificate. To trust its CA, install this "
+                + "system's package of CA certificates, or set SSL_CERT_FILE.";
         }
 
         var network = (Exception?)Find<HttpRequestException>(error) ?? error;
