@@ -4,7 +4,6 @@ module Tansu.PropertyTests.Shipping.Roots
 
 open System
 open System.IO
-open System.Net
 open Expecto
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
@@ -62,19 +61,10 @@ let private onS3
         (if trusted then authority else stranger).WriteTo certificates
         use certificate = authority.Issue [ nameInHosts; nameInDns ]
         use front = new TlsFront(certificate, Uri s3)
-        // Address in 127.0.0.0/8 that other tests on this machine are unlikely to use.
-        let address =
-            IPAddress [|
-                127uy
-                53uy
-                byte (Environment.ProcessId / 250 % 250)
-                byte (Environment.ProcessId % 250 + 1)
-            |]
-
-        use names = new NameServer(address, nameInDns)
+        use names = new NameServer(nameInDns)
         let root = Native.imageRoot scratch.Path certificates
         File.WriteAllText(Path.Combine(root, "etc", "hosts"), $"127.0.0.1 localhost {nameInHosts}\n")
-        File.WriteAllText(Path.Combine(root, "etc", "resolv.conf"), $"nameserver {address}\n")
+        File.WriteAllText(Path.Combine(root, "etc", "resolv.conf"), $"nameserver {names.Address}\n")
 
         let environment = Map.toList (S3Server.environment $"https://{name}:{front.Port}")
 

@@ -37,8 +37,12 @@ let private nameAt (message: byte array) (start: int) =
 
     labels start []
 
-/// Name server on port 53 of `address`. Knows one name, with the address 127.0.0.1.
-type NameServer(address: IPAddress, known: string) =
+/// Name server on port 53 of a loopback address. Knows one name, with the address 127.0.0.1.
+type NameServer(known: string) =
+    // Other test runs on this machine are unlikely to use this address.
+    let address =
+        IPAddress.Parse $"127.53.{Environment.ProcessId / 250 % 250}.{Environment.ProcessId % 250 + 1}"
+
     let socket = new UdpClient(IPEndPoint(address, 53))
     let asked = ConcurrentQueue<string>()
 
@@ -69,6 +73,8 @@ type NameServer(address: IPAddress, known: string) =
                     ()
             })
 
+    member _.Address = address
+
     /// Names that clients have asked for.
     member _.Asked = List.ofSeq asked
 
@@ -83,14 +89,16 @@ type Authority() =
 
     let certificate =
         let request =
-            CertificateRequest("CN=Tansu test authority", key, HashAlgorithmName.SHA256)
+            CertificateRequest($"CN=Tansu test authority {Guid.NewGuid()}", key, HashAlgorithmName.SHA256)
 
         request.CertificateExtensions.Add(X509BasicConstraintsExtension(true, false, 0, true))
         request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays -1.0, DateTimeOffset.UtcNow.AddDays 1.0)
 
+    /// The authority's certificate.
+    member _.Pem = certificate.ExportCertificatePem() + "\n"
+
     /// Writes the authority's certificate, for clients that trust it.
-    member _.WriteTo(path: string) =
-        File.WriteAllText(path, certificate.ExportCertificatePem() + "\n")
+    member this.WriteTo(path: string) = File.WriteAllText(path, this.Pem)
 
     /// Issues a server certificate for these names.
     member _.Issue(names: string list) =

@@ -11,6 +11,7 @@ let tests =
             Binary.tests
             CommandLines.tests
             Roots.tests
+            Hosts.HostFiles.tests
             Footprint.tests
             Layer.quick Launching.publishing
             Launching.tests
@@ -22,6 +23,7 @@ let tests =
                 Packages.Installing.tests
                 Packages.Portable.tests
                 Packages.Debian.tests
+                Hosts.Containers.tests
                 Chart.Releases.tests
             ]
         ]

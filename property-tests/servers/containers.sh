@@ -24,6 +24,7 @@ for folder in "$state" /run/netns /run/libpod /run/crun /var/lib/{cni,containers
     mount -t tmpfs tmpfs "$folder"
 done
 
+version="$(podman --version)"
 export CONTAINERS_CONF="$state/containers.conf" CONTAINERS_STORAGE_CONF="$state/storage.conf"
 export DOCKER_HOST="unix://$state/docker.sock"
 cat >"$CONTAINERS_CONF" <<END
@@ -40,8 +41,8 @@ runtime = "crun"
 [network]
 network_config_dir = "$state/networks"
 END
-# Podman 5 has only the netavark backend. Debian 12's Podman 4 needs CNI on kernels with few netfilter modules.
-[[ "$(podman --version)" != *" 4."* ]] || echo 'network_backend = "cni"' >>"$CONTAINERS_CONF"
+# Podman 5 has only the netavark backend. For Podman 4, install.sh installs the CNI plugins.
+[[ "$version" != *" 4."* ]] || echo 'network_backend = "cni"' >>"$CONTAINERS_CONF"
 cat >"$CONTAINERS_STORAGE_CONF" <<END
 [storage]
 driver = "overlay"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|spark|strace|debootstrap|podman`.
+#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|spark|strace|clang-format|debootstrap|podman|debian-SUITE`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet into this clone.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
@@ -55,7 +55,7 @@ conda() {
 pyarrow=(pyarrow-core=25 libarrow-dataset libparquet)
 
 case "${1:-}" in
-kcat | openssl | shellcheck | mypy | jq | strace) packages "$1" "$1" ;;
+kcat | openssl | shellcheck | mypy | jq | strace | clang-format) packages "$1" "$1" ;;
 # Only unpack the package: installing it would start a server.
 promtool)
     PATH="$PATH:../../artifacts/prometheus/usr/bin" type promtool >/dev/null 2>&1 && exit 0
@@ -66,7 +66,14 @@ promtool)
     dpkg-deb --extract ./*.deb .
     ;;
 iproute2) packages ip iproute2 ;;
-debootstrap) packages "debootstrap /usr/share/keyrings/debian-archive-keyring.gpg" debootstrap debian-archive-keyring ;;
+debootstrap) packages debootstrap debootstrap debian-archive-keyring ;;
+# Other releases of Debian, with the name-service modules of a desktop. Only root can create them.
+debian-*)
+    [[ "$(id -u)" == 0 ]] || exit 0
+    flock --unlock 9
+    root="$(./debian-root.sh "${1#debian-}" libnss-myhostname libnss-mdns openssl strace)"
+    ln -sfn "${root##*/}" "../../artifacts/debian/${1#debian-}"
+    ;;
 podman)
     packages "podman crun ip iptables" podman crun iproute2 iptables
     if [[ "$(podman --version)" == *" 4."* ]]; then
