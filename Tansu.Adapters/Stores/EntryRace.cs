@@ -44,21 +44,7 @@ internal sealed class EntryRace(IStore store, IEventLog log, long number, int wr
             _outcomes.AddRange(await Task.WhenAll(writing).ConfigureAwait(false));
         }
 
-        var stored = await ReadAsync(cancellationToken).ConfigureAwait(false);
-        var latest = _outcomes.GetRange(_comparedCount, _outcomes.Count - _comparedCount);
-        _comparedCount = _outcomes.Count;
-        ThrowIfBroken(latest, stored);
-        if (stored is null || latest.TrueForAll(static outcome => outcome == AppendOutcome.Unknown))
-        {
-            throw new StoreUnavailableException(
-                $"{store.Description} did not confirm or reject the test writes; try again.");
-        }
-
-        return _outcomes.Where((outcome, writer) => writer != stored && outcome == AppendOutcome.Conflict).Any();
-    }
-
-    private void ThrowIfBroken(List<AppendOutcome> latest, int? stored)
-    {
+        // Count before reading: a store that let several writers win may be unable to return the entry.
         var winners = _outcomes.Count(static outcome => outcome == AppendOutcome.Appended);
         if (winners > 1)
         {
@@ -68,6 +54,21 @@ internal sealed class EntryRace(IStore store, IEventLog log, long number, int wr
                 + "conditional writes.");
         }
 
+        var stored = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        var latest = _outcomes.GetRange(_comparedCount, _outcomes.Count - _comparedCount);
+        _comparedCount = _outcomes.Count;
+        ThrowIfBroken(latest, winners, stored);
+        if (stored is null || latest.TrueForAll(static outcome => outcome == AppendOutcome.Unknown))
+        {
+            throw new StoreUnavailableException(
+                $"{store.Description} did not confirm or reject the test writes; try again.");
+        }
+
+        return _outcomes.Where((outcome, writer) => writer != stored && outcome == AppendOutcome.Conflict).Any();
+    }
+
+    private void ThrowIfBroken(List<AppendOutcome> latest, int winners, int? stored)
+    {
         if (winners == 1 && (stored is not { } winner || _outcomes[winner] != AppendOutcome.Appended))
         {
             throw new StoreRefusedException(

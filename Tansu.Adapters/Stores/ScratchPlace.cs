@@ -94,6 +94,7 @@ public sealed class ScratchPlace
 
             if (keys.Count == 0)
             {
+                await client.DeleteDirectoriesAsync(place.Prefix, CancellationToken.None);
                 return;
             }
 

@@ -128,6 +128,7 @@ public static class StoreVerifier
     {
         var name = ScratchName();
         var scratch = store as IScratchLogs;
+        scratch?.ThrowIfKnownToBeUnsafe();
         var log = scratch?.OpenScratch(name) ?? await store.OpenLogAsync(name, cancellationToken).ConfigureAwait(false);
         var attempts = 0;
         try
@@ -136,13 +137,20 @@ public static class StoreVerifier
                 ? Task.FromResult(true)
                 : patience.RunAsync(() => scratch.ReplacesOnlyWhatWasReadAsync(name, ++attempts, cancellationToken), cancellationToken);
             var racing = RaceAsync(store, log, rounds, writers, patience, cancellationToken);
-            await Task.WhenAll(racing, replacing).ConfigureAwait(false);
-            if (!await replacing.ConfigureAwait(false))
+            var both = Task.WhenAll(racing, replacing);
+            await both.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+            // Proof that the store is unsafe counts even if the other check could not finish.
+            if (racing.Exception?.InnerException is not StoreRefusedException
+                && replacing.IsCompletedSuccessfully
+                && !await replacing.ConfigureAwait(false))
             {
                 throw new StoreRefusedException(
-                    $"{store.Description} does not honour If-Match: it replaced an object that had changed since it was read, so entries "
-                    + "that others still need would be deleted. Use a store with conditional writes.");
+                    $"{store.Description} does not honour If-Match: it accepted an outdated ETag or rejected the "
+                    + "current one, so brokers could not trim logs safely. Use a store with conditional writes.");
             }
+
+            await both.ConfigureAwait(false);
         }
         finally
         {

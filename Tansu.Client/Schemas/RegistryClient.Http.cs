@@ -124,7 +124,7 @@ internal sealed partial class RegistryClient : IDisposable
                 {
                     using var response = await _http.SendAsync(request, patience.Token);
                     _hasAnswered = true;
-                    if ((int)response.StatusCode is not (429 or 502 or 503 or 504))
+                    if ((int)response.StatusCode is not (408 or 429 or 499 or 502 or 503 or 504))
                     {
                         return (response.StatusCode, await response.Content.ReadAsByteArrayAsync(patience.Token));
                     }

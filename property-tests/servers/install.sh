@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|spark`.
+#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|spark`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet into this clone.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
@@ -70,6 +70,9 @@ java) packages javac openjdk-17-jdk-headless ;;
 postgres) packages /usr/lib/postgresql/15/bin/initdb postgresql-15 ;;
 pgbouncer) packages pgbouncer pgbouncer ;;
 ceph) packages "ceph ceph-mon ceph-osd monmaptool radosgw radosgw-admin curl" ceph-mon ceph-osd ceph-common radosgw curl ;;
+minio) conda minio --no-deps minio-server=2025.01.20 ;;
+rclone) conda rclone --no-deps rclone=1.73 ;;
+moto) conda moto moto=5 ;;
 kafkajs) modules ../clients ;;
 confluent) modules ../clients/confluent ;;
 azurite) modules azurite ;;

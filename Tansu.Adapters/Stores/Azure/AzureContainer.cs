@@ -10,8 +10,11 @@ namespace Tansu.Adapters.Stores;
 /// </summary>
 internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObjectServer
 {
-    /// <summary>The version of the interface. Since this version, one request may write a blob of 5,000 MiB.</summary>
-    private const string Version = "2019-12-12";
+    /// <summary>The first API version whose listings mark the directories of a hierarchical namespace.</summary>
+    private const string Version = "2020-10-02";
+
+    /// <summary>Azure's limit for one page of a listing.</summary>
+    private const int MaxPageKeys = 5000;
 
     private readonly HttpMessageInvoker _http = new(http, disposeHandler: false);
     private readonly StoreClock _clock = http.Clock;
@@ -100,7 +103,7 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
 
     /// <summary>
     /// Lists a page. Azure's lists always begin with the first key, so keys up to <paramref name="startAfter"/> are
-    /// dropped here.
+    /// dropped here, and read in the largest pages.
     /// </summary>
     public async Task<ObjectPage> ListAsync(
         string prefix,
@@ -109,13 +112,37 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
         string? continuation,
         CancellationToken cancellationToken)
     {
-        var query = $"?restype=container&comp=list&maxresults={pageKeys.ToString(CultureInfo.InvariantCulture)}&prefix={Uri.EscapeDataString(prefix)}"
-            + (continuation is null ? string.Empty : $"&marker={Uri.EscapeDataString(continuation)}");
-        using var response = await SendAsync(Request(HttpMethod.Get, null, query), cancellationToken).ConfigureAwait(false);
-        var page = ReadPage(await response.Content.ReadAsByteArrayAsync(cancellationToken).ConfigureAwait(false));
+        var (page, _) = await ListPageAsync(
+            prefix, startAfter is null ? pageKeys : MaxPageKeys, continuation, cancellationToken).ConfigureAwait(false);
         return startAfter is null
             ? page
             : page with { Objects = [.. page.Objects.Where(found => string.CompareOrdinal(found.Key, startAfter) > 0)] };
+    }
+
+    /// <summary>A hierarchical namespace keeps a directory after its last blob is deleted.</summary>
+    public async Task<int> DeleteDirectoriesAsync(string prefix, CancellationToken cancellationToken)
+    {
+        // Without the slash, the listing includes the directory itself.
+        var (_, directories) = await ListPageAsync(prefix.TrimEnd('/'), MaxPageKeys, null, cancellationToken)
+            .ConfigureAwait(false);
+        var deleted = 0;
+        foreach (var directory in directories
+            .Where(name => (name + "/").StartsWith(prefix, StringComparison.Ordinal))
+            .OrderByDescending(static name => name.Length))
+        {
+            try
+            {
+                using var response = await SendAsync(Request(HttpMethod.Delete, directory), cancellationToken)
+                    .ConfigureAwait(false);
+                deleted++;
+            }
+            catch (ObjectServerException error) when (error.Fault is S3Fault.NoKey or S3Fault.Denied)
+            {
+                // The directory is gone already, or is not empty.
+            }
+        }
+
+        return deleted;
     }
 
     public void Dispose()
@@ -128,9 +155,21 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
     private static string ETagOf(HttpResponseMessage response) =>
         response.Headers.NonValidated.TryGetValues("ETag", out var values) ? values.ToString() : string.Empty;
 
-    private static ObjectPage ReadPage(byte[] content)
+    private async Task<(ObjectPage Page, List<string> Directories)> ListPageAsync(
+        string prefix, int pageKeys, string? continuation, CancellationToken cancellationToken)
+    {
+        var query = $"?restype=container&comp=list&maxresults={pageKeys.ToString(CultureInfo.InvariantCulture)}"
+            + $"&prefix={Uri.EscapeDataString(prefix)}"
+            + (continuation is null ? string.Empty : $"&marker={Uri.EscapeDataString(continuation)}");
+        using var response = await SendAsync(Request(HttpMethod.Get, null, query), cancellationToken)
+            .ConfigureAwait(false);
+        return ReadPage(await response.Content.ReadAsByteArrayAsync(cancellationToken).ConfigureAwait(false));
+    }
+
+    private static (ObjectPage Page, List<string> Directories) ReadPage(byte[] content)
     {
         var found = new List<ListedObject>();
+        var directories = new List<string>();
         string? next = null;
         var blob = default(ListedObject);
         var isDirectory = false;
@@ -138,9 +177,16 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
         reader.Read();
         while (!reader.EOF)
         {
-            if (reader is { NodeType: XmlNodeType.EndElement, Name: "Blob" } && !isDirectory)
+            if (reader is { NodeType: XmlNodeType.EndElement, Name: "Blob" })
             {
-                found.Add(blob);
+                if (isDirectory)
+                {
+                    directories.Add(blob.Key);
+                }
+                else
+                {
+                    found.Add(blob);
+                }
             }
 
             if (reader.NodeType != XmlNodeType.Element)
@@ -178,7 +224,7 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
             }
         }
 
-        return new ObjectPage(found, string.IsNullOrEmpty(next) ? null : next);
+        return (new ObjectPage(found, string.IsNullOrEmpty(next) ? null : next), directories);
     }
 
     private HttpRequestMessage Request(HttpMethod method, string? key, string query = "")

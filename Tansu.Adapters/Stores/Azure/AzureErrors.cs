@@ -33,11 +33,17 @@ internal static class AzureErrors
 
         // A 404 without a code comes from a proxy, which knows nothing of the store's objects.
         (404, "") => S3Fault.Unsure,
-        (408 or 429, _) => S3Fault.Unsure,
         (501, _) => S3Fault.NotImplemented,
-        ( >= 300 and < 500, _) => S3Fault.Denied,
+        (409 or 412, _) when IsFinalConflict(code) => S3Fault.Denied,
+        _ when HttpStatuses.IsFinal(status) || HttpStatuses.IsRedirect(status) => S3Fault.Denied,
         _ => S3Fault.Unsure,
     };
+
+    /// <summary>Whether a blob or container is in a state that only an operator can change.</summary>
+    private static bool IsFinalConflict(string code) =>
+        code is "ContainerBeingDeleted" or "ContainerDisabled" or "PublicAccessNotPermitted" or "LeaseIdMissing"
+            or "BlobImmutableDueToPolicy" or "BlobImmutableDueToLegalHold" or "BlobArchived" or "BlobBeingRehydrated"
+            or "BlobUsesCustomerSpecifiedEncryption" or "InvalidBlobType" or "PathConflict" or "DirectoryIsNotEmpty";
 
     private static string Describe(HttpResponseMessage response, string code, AzureSettings settings) => code switch
     {

@@ -52,7 +52,10 @@ public interface IBlobStore
     /// <summary>
     /// Lists the objects whose names begin with <paramref name="prefix"/>, in ordinal order of their names.
     /// </summary>
-    /// <remarks>Objects that are put or deleted during the listing may or may not appear in it.</remarks>
+    /// <remarks>
+    /// Objects that are put or deleted during the listing may or may not appear in it. Azure's hierarchical namespace
+    /// sorts <c>/</c> before <c>-</c> and <c>.</c>, so rely on the order only within one folder.
+    /// </remarks>
     /// <param name="prefix">The beginning of the names, which may end within a part. Empty for all objects.</param>
     /// <param name="cancellationToken">Stops the listing.</param>
     IAsyncEnumerable<BlobInfo> ListAsync(string prefix, CancellationToken cancellationToken);

@@ -6,6 +6,10 @@ internal interface IScratchLogs
     /// <summary>Whether the store allows only one write a second to an object (<see cref="S3KeyWrites"/>).</summary>
     bool LimitsWritesOfAnObject { get; }
 
+    /// <summary>Rejects a server whose conditional writes are known to fail too rarely for a race to show it.</summary>
+    /// <exception cref="StoreRefusedException">The server is unsafe.</exception>
+    void ThrowIfKnownToBeUnsafe();
+
     /// <summary>Opens a log whose name was never used, without looking for existing entries.</summary>
     IEventLog OpenScratch(string name);
 

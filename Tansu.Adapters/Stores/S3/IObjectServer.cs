@@ -41,11 +41,17 @@ internal interface IObjectServer : IDisposable
     Task<bool> TryDeleteManyAsync(IReadOnlyList<string> keys, CancellationToken cancellationToken);
 
     /// <summary>
+    /// Deletes the empty directories at and below a prefix that ends in <c>/</c>, if the server has directories.
+    /// </summary>
+    /// <returns>The number of deleted directories.</returns>
+    Task<int> DeleteDirectoriesAsync(string prefix, CancellationToken cancellationToken) => Task.FromResult(0);
+
+    /// <summary>
     /// Lists one page of the objects whose keys begin with a prefix, in the ordinal order of their keys.
     /// </summary>
     /// <param name="prefix">The beginning of the keys.</param>
     /// <param name="startAfter">Only later keys than this one are listed; null for all.</param>
-    /// <param name="pageKeys">The most keys in a page, at most 1000.</param>
+    /// <param name="pageKeys">The number of keys to request, at most 1000.</param>
     /// <param name="continuation">
     /// <see cref="ObjectPage.Continuation"/> of the previous page; null for the first page.
     /// </param>

@@ -78,6 +78,9 @@ internal sealed class S3Client : IAsyncDisposable
     /// <inheritdoc cref="S3Http.UndatedResponses"/>
     public long UndatedResponses => _http.UndatedResponses;
 
+    /// <inheritdoc cref="S3Http.Software"/>
+    public string? Software => _http.Software;
+
     public StoreOptions Options => _options;
 
     public void Notice(string message) => _options.OnNotice?.Invoke(message);
@@ -261,6 +264,20 @@ internal sealed class S3Client : IAsyncDisposable
             {
                 throw S3Errors.Unavailable($"Deleting {batch[0]}", Settings, error);
             }
+        }
+    }
+
+    /// <inheritdoc cref="IObjectServer.DeleteDirectoriesAsync"/>
+    public async Task DeleteDirectoriesAsync(string prefix, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await RunAsync(new(prefix), token => _server.DeleteDirectoriesAsync(prefix, token), cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (Exception error) when (!IsCallers(error, cancellationToken))
+        {
+            throw S3Errors.Unavailable($"Deleting {prefix}", Settings, error);
         }
     }
 
@@ -452,8 +469,18 @@ internal sealed class S3Client : IAsyncDisposable
         Begin();
         try
         {
-            cancellationToken.ThrowIfCancellationRequested();
-            return await _transport.SendAsync(request, send, cancellationToken).ConfigureAwait(false);
+            while (true)
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                try
+                {
+                    return await _transport.SendAsync(request, send, cancellationToken).ConfigureAwait(false);
+                }
+                catch (Exception error) when (S3Errors.Find<ConnectionRetiredException>(error) is not null)
+                {
+                    // No byte was sent, and the pool has dropped that connection.
+                }
+            }
         }
         finally
         {

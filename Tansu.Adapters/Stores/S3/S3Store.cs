@@ -264,6 +264,17 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
 
     private bool LimitsWritesOfAnObject => _hasLimitedWrites || _client.Settings.LimitsWritesOfAnObject;
 
+    void IScratchLogs.ThrowIfKnownToBeUnsafe()
+    {
+        // moto checks a condition and writes without a lock, which gave one race in about fifty a second winner.
+        if (_client.Software == "moto")
+        {
+            throw new StoreRefusedException(
+                $"{Description} is served by moto, which does not honour If-None-Match for concurrent writes. Brokers "
+                + "would overwrite each other and lose records. For tests, use memory://, a directory or MinIO.");
+        }
+    }
+
     IEventLog IScratchLogs.OpenScratch(string name)
     {
         var log = OpenLog(name);
@@ -293,6 +304,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
         }
 
         await _client.DeleteAsync(deletedKeys, cancellationToken).ConfigureAwait(false);
+        await _client.DeleteDirectoriesAsync(keys.Log, cancellationToken).ConfigureAwait(false);
     }
 
     async Task<bool> IScratchLogs.ReplacesOnlyWhatWasReadAsync(string name, int attempt, CancellationToken cancellationToken)
@@ -307,22 +319,23 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
             await Task.Delay(S3KeyWrites.Pause, cancellationToken).ConfigureAwait(false);
         }
 
-        // The ETag is right for the first object and wrong for the second.
-        var replaced = await Task.WhenAll(
-            _client.ReplaceAsync(changed, eTags[0], "third"u8.ToArray(), cancellationToken),
-            _client.ReplaceAsync(stale, eTags[0], "fourth"u8.ToArray(), cancellationToken)).ConfigureAwait(false);
-        cancellationToken.ThrowIfCancellationRequested();
-        if (replaced[1].IsDone)
-        {
-            return false;
-        }
+        // The ETag is right for the first object and wrong for the second. The first write also finds the form of
+        // If-Match that the server accepts, which the second must use to prove anything.
+        return await TryReplaceAsync(changed).ConfigureAwait(false)
+            && !await TryReplaceAsync(stale).ConfigureAwait(false);
 
-        _hasLimitedWrites |= replaced.Any(static put => put.Fault == S3Fault.TooMany);
-        var isReplaced = replaced[0].IsDone;
-        var failed = replaced[isReplaced ? 1 : 0];
-        return failed.Fault is S3Fault.ConditionFailed or S3Fault.NotImplemented || (isReplaced && failed.Fault == S3Fault.AskAgain)
-            ? isReplaced
-            : throw S3Errors.Unavailable($"Writing {(isReplaced ? stale : changed)}", _client.Settings, failed.Error!);
+        async Task<bool> TryReplaceAsync(string key)
+        {
+            var put = await _client.ReplaceAsync(key, eTags[0], "third"u8.ToArray(), cancellationToken)
+                .ConfigureAwait(false);
+            cancellationToken.ThrowIfCancellationRequested();
+            _hasLimitedWrites |= put.Fault == S3Fault.TooMany;
+            var isRejected = put.Fault is S3Fault.ConditionFailed or S3Fault.NotImplemented
+                || (key == stale && put.Fault == S3Fault.AskAgain);
+            return put.IsDone || isRejected
+                ? put.IsDone
+                : throw S3Errors.Unavailable($"Writing {key}", _client.Settings, put.Error!);
+        }
     }
 
     private S3EventLog OpenLog(string name)

@@ -15,6 +15,9 @@ internal readonly record struct TransferRequest(
 internal sealed class ConnectionDroppedException(Exception cause)
     : TimeoutException("The connection to the store stopped responding.", cause);
 
+/// <summary>A request was not sent, because the pool gave it a connection that the server is closing.</summary>
+internal sealed class ConnectionRetiredException() : IOException("The store has closed the connection.");
+
 /// <summary>
 /// Carries all requests to one object store: adapts the bytes in flight in each direction, times requests out on lack
 /// of progress, and replaces dead connections (decision 0072). Thread-safe.

@@ -96,6 +96,18 @@ internal sealed class Transfer : IDisposable
         }
     }
 
+    /// <summary>Keeps later requests off this request's connections.</summary>
+    public void RetireConnections()
+    {
+        lock (_lock)
+        {
+            foreach (var connection in _connections.Where(connection => connection.Owner == this))
+            {
+                connection.Retire();
+            }
+        }
+    }
+
     public void Cancel() => _cancellation.Cancel();
 
     /// <summary>Stops watching. The token's source stays usable, since a check may be about to cancel it.</summary>

@@ -11,6 +11,7 @@ internal sealed class WatchedConnection(Socket socket, TimeProvider clock, Actio
     : NetworkStream(socket, ownsSocket: true)
 {
     private volatile Transfer? _owner;
+    private volatile bool _isRetired;
     private long _written;
     private long _received;
     private long _receivedAt = clock.GetTimestamp();
@@ -38,10 +39,18 @@ internal sealed class WatchedConnection(Socket socket, TimeProvider clock, Actio
         }
     }
 
+    /// <summary>Lets the owner finish, and fails any later request before its first byte is sent.</summary>
+    public void Retire() => _isRetired = true;
+
     public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
     {
         if (Transfer.Current is var writer && writer != _owner)
         {
+            if (_isRetired)
+            {
+                return ValueTask.FromException(new ConnectionRetiredException());
+            }
+
             Volatile.Write(ref _bytesOfEarlierOwners, _written + Volatile.Read(ref _received));
             _owner = writer;
             writer?.Watch(this);

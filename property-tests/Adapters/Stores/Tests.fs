@@ -52,6 +52,7 @@ let tests =
         PostgresRollbacks.tests
         PostgresProviders.tests
         Azure.tests
+        AzureListings.tests
         AzureTokens.tests
         FrozenClocks.tests
         FrozenBrokers.tests
@@ -71,5 +72,7 @@ let tests =
             S3Unwell.tests
             S3Trims.tests
             S3Regions.tests
+            S3ETags.tests
+            S3Products.tests
         ]
     ]

@@ -10,6 +10,8 @@ namespace Tansu.Adapters.Stores;
 /// <summary>Sends requests to a bucket with the vendor's driver.</summary>
 internal sealed class S3Bucket(S3Form form, S3Settings settings) : IObjectServer
 {
+    private readonly S3IfMatch _ifMatch = new(settings.Provider.QuotesETags);
+
     public ObjectPlace Place => settings;
 
     public bool ListsInOrder => settings.Provider.ListsInOrder;
@@ -39,7 +41,14 @@ internal sealed class S3Bucket(S3Form form, S3Settings settings) : IObjectServer
         return (await form.SendAsync(driver => driver.GetObjectMetadataAsync(request, cancellationToken)).ConfigureAwait(false)).ContentLength;
     }
 
-    public async Task<string> PutAsync(string key, ObjectCondition condition, SequenceStream content, CancellationToken cancellationToken)
+    public Task<string> PutAsync(
+        string key, ObjectCondition condition, SequenceStream content, CancellationToken cancellationToken) =>
+        condition.ETag is { } eTag
+            ? _ifMatch.SendAsync(eTag, sent => PutOnceAsync(key, new(IsNew: false, sent), content, cancellationToken))
+            : PutOnceAsync(key, condition, content, cancellationToken);
+
+    private async Task<string> PutOnceAsync(
+        string key, ObjectCondition condition, SequenceStream content, CancellationToken cancellationToken)
     {
         var request = new PutObjectRequest
         {

@@ -7,7 +7,7 @@ namespace Tansu.Adapters.Stores;
 /// <summary>The meaning of a failed request for the caller.</summary>
 internal enum S3Fault
 {
-    /// <summary>The request may have been carried out: a 5xx, a lost connection, a timeout.</summary>
+    /// <summary>The request may have been carried out: a non-final status, a lost connection, a timeout.</summary>
     Unsure = 0,
 
     /// <summary>
@@ -30,7 +30,7 @@ internal enum S3Fault
     /// <summary>The range begins beyond the object's end (416).</summary>
     NoRange,
 
-    /// <summary>The server refused (a 4xx except 408 and 429), so the request was certainly not carried out.</summary>
+    /// <summary>The server rejected the request for good (<see cref="HttpStatuses"/>), so it had no effect.</summary>
     Denied,
 
     /// <summary>No connection could be made, so the request was certainly not carried out.</summary>
@@ -61,20 +61,25 @@ internal static class S3Errors
                 404 when answer.ErrorCode is null or "" or "NotFound" => S3Fault.Unsure,
                 404 => S3Fault.NoKey,
                 _ when answer.ErrorCode is "SlowDown" or "Throttling" or "ThrottlingException" or "TooManyRequestsException" or "RequestLimitExceeded"
-                    or "BandwidthLimitExceeded" => S3Fault.TooMany,
+                    or "BandwidthLimitExceeded" or "KMS.ThrottlingException" => S3Fault.TooMany,
 
                 // With a 400, a part of the request came too late or damaged.
-                _ when answer.ErrorCode is "RequestTimeout" or "BadDigest" or "XAmzContentChecksumMismatch" => S3Fault.Unsure,
-                408 => S3Fault.Unsure,
+                _ when answer.ErrorCode is "RequestTimeout" or "BadDigest" or "XAmzContentChecksumMismatch"
+                    or "IncompleteBody" or "ConnectionClosedByRequester" or "ClientDisconnected" => S3Fault.Unsure,
                 429 => S3Fault.TooMany,
                 409 => S3Fault.AskAgain,
                 412 => S3Fault.ConditionFailed,
                 416 => S3Fault.NoRange,
                 501 => S3Fault.NotImplemented,
                 _ when IsFull(answer) => S3Fault.Denied,
-                >= 300 and < 500 => S3Fault.Denied,
+                var status when HttpStatuses.IsFinal(status) || HttpStatuses.IsRedirect(status) => S3Fault.Denied,
                 _ => S3Fault.Unsure,
             };
+        }
+
+        if (Find<ConnectionRetiredException>(error) is not null)
+        {
+            return S3Fault.NotSent;
         }
 
         return Find<HttpRequestException>(error)?.HttpRequestError is HttpRequestError.ConnectionError

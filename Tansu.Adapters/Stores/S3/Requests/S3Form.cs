@@ -72,7 +72,7 @@ internal sealed class S3Form(S3Provider provider, Func<S3Provider, S3Driver> con
     /// </summary>
     private static (S3Provider Form, string Notice)? WantedBy(AmazonServiceException refusal, S3Provider form, bool isPut)
     {
-        if ((int)refusal.StatusCode is < 300 or >= 500)
+        if (!HttpStatuses.IsFinal((int)refusal.StatusCode) && !HttpStatuses.IsRedirect((int)refusal.StatusCode))
         {
             return null;
         }

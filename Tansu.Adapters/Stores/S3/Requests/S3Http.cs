@@ -24,6 +24,9 @@ internal sealed class S3Http : DelegatingHandler
     /// <summary>Receives the headers of each response.</summary>
     public BucketPolicies? Policies { get; init; }
 
+    /// <summary>The name of the server's software, from its first response; null before that.</summary>
+    public string? Software { get; private set; }
+
     /// <summary>Receives the time of each response.</summary>
     public required StoreClock Clock { get; init; }
 
@@ -66,6 +69,16 @@ internal sealed class S3Http : DelegatingHandler
         var sentAt = Clock.GetTimestamp();
         var response = await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
         Policies?.Observe(request, response);
+        Software ??= SoftwareOf(response);
+
+        // MinIO closes the connection after a 412 without announcing it. The next PUT there would be lost, and its
+        // outcome unknown. The connection returns to the pool only when the body has been read below.
+        if (response.StatusCode == HttpStatusCode.PreconditionFailed
+            && Software.StartsWith("MinIO", StringComparison.Ordinal))
+        {
+            Transfer.Current?.RetireConnections();
+        }
+
         if (response.Headers.Date is { } date)
         {
             Report(sentAt, date);
@@ -104,6 +117,17 @@ internal sealed class S3Http : DelegatingHandler
 
         // Keep the last time, not the highest: one wrong date must not end all later grace periods.
         Interlocked.Exchange(ref _storeTimeTicks, storeTime.UtcTicks);
+    }
+
+    private static string SoftwareOf(HttpResponseMessage response)
+    {
+        var headers = response.Headers.NonValidated;
+        var name = headers.TryGetValues("Server", out var names) ? names.ToString() : "";
+
+        // moto reports only its web server, and sends a request id under a name that S3 does not use.
+        return name.StartsWith("Werkzeug", StringComparison.Ordinal) && headers.Contains("x-amzn-requestid")
+            ? "moto"
+            : name;
     }
 }
 

@@ -149,8 +149,7 @@ internal sealed class S3NamedCredentials(Func<AWSCredentials> open, string failu
 
             if (at is AmazonServiceException answer)
             {
-                return answer.StatusCode is >= HttpStatusCode.BadRequest and < HttpStatusCode.InternalServerError
-                    and not HttpStatusCode.RequestTimeout and not HttpStatusCode.TooManyRequests
+                return HttpStatuses.IsFinal((int)answer.StatusCode)
                     && answer.ErrorCode is not ("Throttling" or "IDPCommunicationError");
             }
         }

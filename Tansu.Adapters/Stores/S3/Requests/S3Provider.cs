@@ -44,6 +44,9 @@ internal sealed record S3Provider
     /// </summary>
     public bool SendsChecksums { get; init; }
 
+    /// <summary>Whether the provider documents quotes in <c>If-Match</c> (<see cref="S3IfMatch"/>).</summary>
+    public bool QuotesETags { get; init; }
+
     /// <summary>Whether conditions of a PUT must be on an object's generation (<see cref="S3Google"/>).</summary>
     public bool HasGenerations { get; init; }
 
@@ -65,7 +68,7 @@ internal sealed record S3Provider
     /// <summary>DigitalOcean: the server calls the signature of a PUT wrong if it does not cover the content.</summary>
     private static S3Provider DigitalOcean => new() { SignsPayloads = true };
 
-    private static S3Provider Cloudflare => new() { LimitsWritesOfAnObject = true };
+    private static S3Provider Cloudflare => new() { LimitsWritesOfAnObject = true, QuotesETags = true };
 
     /// <summary>Google Cloud Storage: the server ignores the usual conditions of a PUT.</summary>
     private static S3Provider Google => new() { HasGenerations = true, LimitsWritesOfAnObject = true };

@@ -150,7 +150,7 @@ internal sealed class TokenSource(string name, bool isManaged, Func<HttpRequestM
         var reason = Property(body, "error_description")?.ToString() ?? response.ReasonPhrase;
 
         // The endpoint of a managed identity answers 404 or 410 while Azure updates it.
-        var isFinal = status is >= 400 and < 500 and not (408 or 429) && !(isManaged && status is 404 or 410);
+        var isFinal = HttpStatuses.IsFinal(status) && !(isManaged && status is 404 or 410);
         return Failed(isFinal ? S3Fault.Denied : S3Fault.NotSent, $"{status}, {reason}", null);
     }
 

@@ -161,6 +161,10 @@ let private refusals = [
     says 403 "AuthorizationPermissionMismatch" [ "Storage Blob Data Contributor" ]
     says 403 "KeyBasedAuthenticationNotPermitted" [ "does not allow Shared Key" ]
     says 409 "BlobImmutableDueToPolicy" [ "immutability policy" ]
+    for status, code in [ 499, ""; 425, ""; 409, "NewCode"; 503, "ServerBusy" ] do
+        testCaseTask $"{status} {code} is not final" (fun () ->
+            failsWith<StoreUnavailableException> "opening" (fun () ->
+                atPlace [ secret ] (answering (fun _ -> Task.FromResult(answerOf status code "")))))
     testCaseTask "a clock that is wrong is said to be that" (fun () ->
         task {
             let answer _ =
@@ -386,7 +390,7 @@ let private onEmulator = [
             Expect.isTrue (age >= TimeSpan.Zero && age < TimeSpan.FromMinutes 1.0) "ages are by the store's clock"
             let! behind = list keys[14]
             Expect.equal (behind |> List.map _.Key) (List.skip 15 keys) "those after one"
-            Expect.equal (client.Requests.Snapshot()) (S3RequestCounts(25L, 0L, 0L, 6L, 0L)) "requests"
+            Expect.equal (client.Requests.Snapshot()) (S3RequestCounts(25L, 0L, 0L, 4L, 0L)) "requests"
             // Deleting an object that does not exist is no error.
             do! client.DeleteAsync(List.toArray (place.Prefix + "nothing" :: keys), none)
             let! left = list null

@@ -93,7 +93,7 @@ let private renewals = [
         Expect.allEqual tokens "same" "tokens"
         Expect.equal asked [ 0; 30; 60; 90 ] "seconds"
 
-    for status in [ 404; 410; 429; 500 ] do
+    for status in [ 404; 409; 410; 429; 499; 500 ] do
         testCase $"{status} is tried again, with growing pauses"
         <| fun () ->
             let tokens, asked =

@@ -192,4 +192,20 @@ let private identity =
             put ()
         })
 
-let tests = testList "accounts" (identity :: prefixes @ encryption)
+let private tokenService = [
+    for status, fault in [ 403, S3Fault.Denied; 499, S3Fault.NotSent; 503, S3Fault.NotSent ] do
+        testCaseTask $"HTTP {status} from a credential service is {fault}" (fun () ->
+            task {
+                let response =
+                    Amazon.Runtime.AmazonServiceException("failed", StatusCode = enum<Net.HttpStatusCode> status)
+
+                let source = S3NamedCredentials((fun () -> raise response), "No keys", "try again")
+
+                let! error =
+                    failure<ObjectServerException> "loading" (fun () -> source.GetCredentialsAsync())
+
+                Expect.equal error.Fault fault "the fault"
+            })
+]
+
+let tests = testList "accounts" (identity :: prefixes @ encryption @ tokenService)

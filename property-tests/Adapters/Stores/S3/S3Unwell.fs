@@ -40,7 +40,11 @@ let private refuseFirst (times: int) (chosen: S3Request -> bool) answer =
 let private later = [
     408, "RequestTimeout"
     400, "RequestTimeout"
+    400, "IncompleteBody"
+    423, "Locked"
     429, "TooManyRequests"
+    460, ""
+    499, "ClientDisconnected"
     500, "InternalError"
     502, "BadGateway"
     503, "SlowDown"
@@ -65,6 +69,34 @@ let private answers =
                     Expect.equal outcome AppendOutcome.Unknown "an append may be tried again"
                     do! appendNext log 2L
                 })
+        for status, code in
+            [
+                301, "PermanentRedirect"
+                400, "AuthorizationHeaderMalformed"
+                400, "InvalidRegionName"
+                401, "Unauthorized"
+                404, "NoSuchBucket"
+                405, "MethodNotAllowed"
+            ] do
+            testCaseTask $"is not {status} {code}, which is final" (fun () ->
+                task {
+                    use mock = new S3Mock(ordinary)
+                    mock.Rule <- fun _ -> Refuse(status, code)
+                    do! failsWith<StoreRefusedException> "opening" (fun () -> openAt mock)
+                })
+        testCaseTask "499 leaves the outcome of an append unknown, since the entry may exist" (fun () ->
+            task {
+                use mock = new S3Mock(ordinary)
+                use! store = openAt mock
+                let! log = store.OpenLogAsync("shard-0", none)
+
+                mock.Rule <-
+                    refuseFirst 1 (fun request -> request.method = "PUT") (ServeAndSay(499, "ClientDisconnected"))
+
+                let! outcome = tryAppend log 1L (headOf 1L) (payloadOf 1L)
+                Expect.equal outcome AppendOutcome.Unknown "the outcome"
+                do! expectEntries log 1L 1L
+            })
         testCaseTask "what will not change by itself is refused at once, however patient one is" (fun () ->
             task {
                 use mock = new S3Mock(ordinary)
@@ -276,6 +308,40 @@ let private starting =
         })
     |> Layer.slow
 
+let private cancelled =
+    testList "a start survives a 499 to the first request of each kind for each object" [
+        for name, verdict in
+            [
+                "without effect", Refuse(499, "ClientDisconnected")
+                "with effect", ServeAndSay(499, "ClientDisconnected")
+            ] do
+            for isNew in [ true; false ] do
+                testCaseTask $"{name}, new cluster: {isNew}" (fun () ->
+                    task {
+                        use mock = new S3Mock(ordinary)
+
+                        if not isNew then
+                            let! _ = fill mock 9092 3
+                            ()
+
+                        let seen = ConcurrentDictionary<string, unit>()
+
+                        mock.Rule <-
+                            fun request ->
+                                // Retries use new scratch objects, and look further past the end of a log.
+                                let key = Text.RegularExpressions.Regex.Replace(request.key, @"\d+$", "")
+                                let prefix = request.query.TryFind "prefix"
+
+                                if seen.TryAdd($"{request.method} {key} {prefix}", ()) then
+                                    verdict
+                                else
+                                    Serve
+
+                        let! read = start mock StoreOptions.Default
+                        Expect.hasLength read 4 "the metadata log and three shards"
+                    })
+    ]
+
 let private isWrite (request: S3Request) = request.method = "PUT"
 
 let private checkedStore name options (rule: int -> S3Request -> Verdict) (expected: string option) =
@@ -338,6 +404,15 @@ let private checking =
             { ordinary with honoursConditions = false }
             deny
             (Some "does not")
+        checkedStore
+            "finds a server that ignores conditions and cannot return the contested entry"
+            { ordinary with honoursConditions = false }
+            (fun _ request ->
+                if request.method = "GET" && request.key.Contains "/entries/" then
+                    ServeAndClose
+                else
+                    Serve)
+            (Some "does not honour If-None-Match")
         testCaseTask "passes where an object may be written once a second, known or not" (fun () ->
             task {
                 use mock = new S3Mock({ ordinary with limitsWritesOfOneKey = true })
@@ -442,4 +517,4 @@ let private patience =
     ]
 
 let tests =
-    testList "unwell" [ answers; catchingUp; starting; hanging; checking; patience ]
+    testList "unwell" [ answers; catchingUp; starting; hanging; cancelled; checking; patience ]
