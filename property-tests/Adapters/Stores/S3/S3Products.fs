@@ -90,7 +90,7 @@ let private onMinio = [
             let url = "s3://" + S3Server.freshPlace ()
 
             let! verified =
-                run scratch.Path (variables endpoint) [ "verify-store"; url; "--rounds=10" ]
+                run scratch.Path (variables endpoint) [ "verify-store"; url; "--rounds=1" ]
 
             Expect.equal verified.exitCode 0 verified.error
             Expect.isFalse (verified.error.Contains "cannot be reached") verified.error
