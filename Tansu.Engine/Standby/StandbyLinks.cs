@@ -40,7 +40,7 @@ internal sealed class StandbyLinks(Peers peers, string standby)
     public void ServeObservations(Func<Task<StandbyStatus?>> observeAsync) =>
         peers.Serve(ObserveService, async (_, _) => await observeAsync() is { } own ? Encode(own) : default);
 
-    /// <summary>Has the follower read the standby; null if it fails to respond, or is of version 0.3.0.</summary>
+    /// <summary>Has the follower read the standby; null if it fails to respond.</summary>
     public async Task<StandbyStatus?> ObserveAsync()
     {
         if (peers.Linked.FirstOrDefault(peer => peer.Card.Id == _follower) is not { } follower)
@@ -115,10 +115,9 @@ internal sealed class StandbyLinks(Peers peers, string standby)
         return new(reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt8() == 1,
             reader.ReadString(compact: true))
         {
-            // Version 0.3.0 sends none of these fields.
-            AgeMs = reader.Remaining > 0 && reader.ReadInt64() is >= 0 and var ageMs ? ageMs : null,
-            PausesTables = reader.Remaining > 0 && reader.ReadInt8() == 1,
-            Address = reader.Remaining > 0 ? reader.ReadString(compact: true) : standby,
+            AgeMs = reader.ReadInt64() is >= 0 and var ageMs ? ageMs : null,
+            PausesTables = reader.ReadInt8() == 1,
+            Address = reader.ReadString(compact: true),
         };
     }
 }

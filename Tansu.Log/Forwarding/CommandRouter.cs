@@ -61,7 +61,7 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
         {
             var distance = RecordShares.distance(peers.Self.Rack, writer.Card.Rack);
             var maxBytes = RecordShares.forwardedBytes(
-                distance, peers.Linked.Count, options.FreeBytesTo(writer), options.ForwardedBytes);
+                distance, peers.Linked.Count, options.FreeBytes, options.ForwardedBytes);
             return commands.TakeForWriter(Forwarder.PayloadBytes, maxBytes);
         }
 

@@ -182,7 +182,7 @@ internal sealed class WriterSide<TCommand, TReply>(
         foreach (var peer in peers.Linked)
         {
             var distance = RecordShares.distance(peers.Self.Rack, peer.Card.Rack);
-            var maxBytes = RecordShares.previewedBytes(distance, peers.Linked.Count, options.FreeBytesTo(peer));
+            var maxBytes = RecordShares.previewedBytes(distance, peers.Linked.Count, options.FreeBytes);
 
             // A connection that is still sending the previous entry has no bandwidth to spare.
             if (payload.Length <= maxBytes && HasWish(peer) && LinkTo(peer) is { QueuedBytes: < IdleBytes } link)

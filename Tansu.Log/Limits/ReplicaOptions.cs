@@ -54,10 +54,10 @@ public sealed record ReplicaOptions
     public int ForwardedBytes { get; init; } = 250_000;
 
     /// <summary>
-    /// The size of an entry, if sending records to this peer saves requests to an object store; otherwise 0. The last
-    /// release has memory only for smaller entries. The shards share this size, which bounds the receiver's memory.
+    /// The size of an entry, if sending records to a peer saves requests to an object store; otherwise 0. The shards
+    /// share this size, which bounds the receiver's memory.
     /// </summary>
-    internal int FreeBytesTo(Peer peer) => DataObjectBytes > 0 && !peer.Card.IsOlder ? EntryBytesNow / ShardCount() : 0;
+    internal int FreeBytes => DataObjectBytes > 0 ? EntryBytesNow / ShardCount() : 0;
 
     /// <summary>Returns the number of the cluster's shards.</summary>
     public Func<int> ShardCount { get; init; } = static () => 1;
