@@ -16,8 +16,8 @@ open Tansu.PropertyTests.StoredData.Observing
 open Tansu.PropertyTests.StoredData.SecurityActs
 open Tansu.PropertyTests.StoredData.TopicActs
 
-/// The last commit of each released format level.
-let private releases = [ 1, "7038a09"; 2, "c97b0d2f"; 3, "169addf7" ]
+/// The commit of each release, with its highest format level.
+let private releases = [ 1, "7038a09"; 2, "c97b0d2f"; 3, "169addf7"; 4, "de5340b5" ]
 
 /// Builds a released commit. Returns the command that runs it.
 let private releasedProgram (commit: string) =
@@ -144,8 +144,9 @@ let private produceUntil (started: Started) (topic: string) (isOver: unit -> boo
             do! Task.Delay 10
     }
 
-/// Raises the level while both versions take records. Only the last release links with this version.
-let private upgradeBeside (links: bool) (older: Started) (newer: Started) =
+/// Upgrades while both versions take records. That ends the older broker, unless it has the highest level too. Only the
+/// last release links with this version.
+let private upgradeBeside (releasedLevel: int, commit: string) (older: Started) (newer: Started) =
     task {
         do! admin newer.Real "topic create during --partitions 3 --config retention.ms=-1"
         let isOver = ref false
@@ -154,20 +155,25 @@ let private upgradeBeside (links: bool) (older: Started) (newer: Started) =
         let toNewer = produceUntil newer "during" (fun () -> isOver.Value) ofNewer
 
         try
-            let! refusal = Running.fail newer.Real.Bootstrap [ "cluster"; "upgrade" ]
-
-            Expect.stringContains
-                refusal
-                $"broker 1 cannot read format level {FormatLevel.Highest}"
-                "the older broker is named"
-
             do! atLast "both versions take records" (fun () -> min ofOlder.Count ofNewer.Count >= 3)
 
-            if links then
+            if commit = snd (List.last releases) then
                 do! atLast "the versions link" (fun () -> hasForwarded older || hasForwarded newer)
 
-            do! admin newer.Real "cluster upgrade --force"
-            expectTooOld (older.Real.WaitForExit()) older.Real.Log
+            if releasedLevel = FormatLevel.Highest then
+                do! admin newer.Real "cluster upgrade"
+                let before = ofOlder.Count
+                do! atLast "the older broker continues" (fun () -> ofOlder.Count >= before + 3)
+            else
+                let! refusal = Running.fail newer.Real.Bootstrap [ "cluster"; "upgrade" ]
+
+                Expect.stringContains
+                    refusal
+                    $"broker 1 cannot read format level {FormatLevel.Highest}"
+                    "the older broker is named"
+
+                do! admin newer.Real "cluster upgrade --force"
+                expectTooOld (older.Real.WaitForExit()) older.Real.Log
         finally
             isOver.Value <- true
 
@@ -199,6 +205,7 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
     task {
         let released = releasedProgram commit
         let isShared = kind <> "file"
+        let raisesLevel = releasedLevel < FormatLevel.Highest
         use scratch = new Scratch()
         let! home = fresh kind
         let! data = fresh (if isShared && releasedLevel > 1 then "s3" else "file")
@@ -274,7 +281,11 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
             use other = new Program(tansu, home, 3)
             let beside = launch other (Machine.freePort ())
             use _ = beside.Real
-            do! upgradeBeside (commit = snd (List.last releases)) third beside
+            do! upgradeBeside (releasedLevel, commit) third beside
+
+            if not raisesLevel then
+                stop third
+
             stop beside
         else
             stop third
@@ -289,27 +300,22 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         do! expectContent "the upgrade keeps everything" extended fourth users
         do! secure fourth.Real "cora"
 
-        if isShared then
+        if isShared && raisesLevel then
             do! fillCatalog fourth.Real "anna"
 
         let users = users @ [ "cora" ]
         let! upgraded = contentOf fourth users
         stop fourth
 
-        let! refused =
-            older.Run [
-                "--listener-url"
-                "tcp://127.0.0.1:0"
-                "--storage-engine"
-                home.Engine
-                yield! places
-            ]
+        if raisesLevel then
+            let flags = [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; home.Engine ]
+            let! refused = older.Run(flags @ places)
+            expectTooOld refused.exitCode (refused.output + refused.error)
 
-        expectTooOld refused.exitCode (refused.output + refused.error)
-
-        let last = launch newer securedPort
+        // A downgrade remains possible as long as the level is the same.
+        let last = launch (if raisesLevel then newer else older) securedPort
         use _ = last.Real
-        do! expectContent "the refused start has changed nothing" upgraded last users
+        do! expectContent "the last start finds everything" upgraded last users
         let! level = levelOf last
         Expect.equal level (int64 FormatLevel.Highest) "the level is raised"
 
@@ -324,7 +330,7 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
     }
 
 let private on (release: int * string) (kind: string) =
-    testCaseTask $"{kind}: {snd release} shares the store until the upgrade, and is refused after it" (fun () ->
+    testCaseTask $"{kind}: {snd release} shares the store until the level exceeds its own" (fun () ->
         upgrade release kind)
 
 let private sharing =
@@ -345,10 +351,10 @@ let private sharing =
             home.Clear()
         })
 
-let private pairing =
-    testCaseTask "a pair of 0.3.0 runs under both versions, and upgrades without a full copy" (fun () ->
+let private pairing (commit: string) =
+    testCaseTask $"a pair of {commit} runs under both versions, and upgrades without a full copy" (fun () ->
         task {
-            let released = releasedProgram (Map.find StandbyRules.Level (Map releases))
+            let released = releasedProgram commit
             use scratch = new Scratch()
             use mock = new Stores.S3Mock.S3Mock(Stores.S3Mock.ordinary)
             let variables = Map.toList (Stores.S3Server.environment (mock.Endpoint 0))
@@ -401,7 +407,10 @@ let private pairing =
 let tests =
     testList "upgrading" [
         Lane.postgres sharing
-        Lane.file pairing
+
+        for level, commit in releases do
+            if level >= StandbyRules.Level then
+                Lane.file (pairing commit)
 
         for release in releases do
             Lane.file (on release "file")
