@@ -132,8 +132,22 @@ let commitAt (broker: IBroker) (committer: Committer) (place: Place) (offset: in
                 |]
             )
 
-        let! response = broker.Ask<_, OffsetCommitResponse>(request, 8)
-        expect $"{committer.Group} commits an offset of {place.Topic}" response.Topics[0].Partitions[0].ErrorCode
+        let send () =
+            task {
+                let! response = broker.Ask<_, OffsetCommitResponse>(request, 8)
+                return response.Topics[0].Partitions[0].ErrorCode
+            }
+
+        let! first = send ()
+
+        // A member that was idle at another broker may have to retry once, as every client does.
+        let! code =
+            if first = ErrorCode.CoordinatorLoadInProgress then
+                send ()
+            else
+                Task.FromResult first
+
+        expect $"{committer.Group} commits an offset of {place.Topic}" code
     }
 
 /// Commits an offset with leader epoch 0, the only epoch that Tansu itself gives.

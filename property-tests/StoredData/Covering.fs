@@ -130,6 +130,17 @@ let private bytesOf (store: IStore) (name: string) (position: int64) (length: in
     store.Blobs.ReadAsync(name, position, content, none).AsTask().Wait()
     ReadOnlyMemory content
 
+let private noteRun (fields: Fields) (store: IStore) (run: ShardSnapshot.Run) =
+    let index =
+        bytesOf store run.Name run.Position run.Length
+        |> noteStored<ArchiveIndexContent> fields
+
+    for block in index.Blocks do
+        let rows =
+            RunCodec.DecodeBlock(block, bytesOf store run.Name block.Position block.Length)
+
+        noteMessage fields (ArchiveBlockContent(Rows = rows))
+
 let private noteShard (fields: Fields) (store: IStore) (isNewest: bool) (content: ReadOnlyMemory<byte>) =
     let state = noteStored<ShardSnapshot> fields content
 
@@ -149,6 +160,14 @@ let private noteShard (fields: Fields) (store: IStore) (isNewest: bool) (content
                 noteStored<IndexPageContent> fields bytes |> ignore
             else
                 noteStored<IndexBranchContent> fields bytes |> ignore
+
+        for run in state.Archive do
+            noteRun fields store run
+
+        for page in state.Partitions |> Seq.collect _.AbortedPages do
+            bytesOf store page.Name page.Position page.Length
+            |> noteStored<AbortedPageContent> fields
+            |> ignore
 
         for part in state.LedgerParts do
             bytesOf store part.Name 0L part.Length

@@ -144,7 +144,15 @@ let private opens (kept: Kept) =
     testCaseTask $"{kept.Name} of {kept.Version} has every value that it had, and is used" (fun () ->
         task {
             let! home, (_, logs) = readCopy kept
+
+            if IdleClients.isScene kept.Name then
+                do! IdleClients.expectStored (kindOf kept.Name = "postgres") home
+
             do! using kept home (expectsAll kept logs)
+
+            if IdleClients.isScene kept.Name then
+                do! using kept home IdleClients.resume
+
             do! using kept home goOn
             home.Clear()
         })
@@ -269,6 +277,7 @@ let private exceptions: (string * string) list = [
 
     for field in
         [
+            "ArchiveChangedEvent.Runs.RenewedAtMs"
             "ChunksReplacedEvent.Chunks.IsDataObject"
             "ConsumerTargetsAssignedEvent.Dropped"
             "GroupMemberAdmittedEvent.Protocols"
@@ -284,17 +293,9 @@ let private exceptions: (string * string) list = [
         ] do
         field, "no scene gives it a value yet; only `stored values` tests it"
 
-    for field in [ "Epoch"; "IsPromotion"; "Topics"; "Topics.EndOffsets"; "Topics.TopicId" ] do
-        $"EpochStartedEvent.{field}", "only nested in a catalog's state; the tests of pairs compare the epochs"
-
-    for field in
-        [
-            "SnapshotHeader.Lineage"
-            "StandbyNotedEvent.Lineage"
-            "StandbyNotedEvent.OwnUrl"
-        ] do
-        field, "a tagged field that no released version writes; the tests of timelines read it back"
-
+    "EpochStartedEvent.IsPromotion", "only nested in a catalog's state; the tests of pairs compare the epochs"
+    "AbortedArchivedEvent.Page.RemovedBelow", "zero in a new page"
+    "AbortedArchivedEvent.Replaced.FirstOffset", "the replaced pages begin at offset 0"
     "ShardSnapshot.Groups.Transactions.Offsets.RetentionSeconds", "TxnOffsetCommit has no retention time"
     "EntryHeader.LinkAddress", "a hint for links between brokers, which released versions skip"
     @"file: ^tmp/$", "for files that have no name yet; emptied at the start"
@@ -309,7 +310,7 @@ let private expectNone (what: string) (missing: string seq) =
         failtest $"{what} that occur nowhere: write stores in which they do (docs/internals/log.md)\n    {missing}"
 
 /// The highest format level of a released version.
-let private releasedLevel = 3
+let private releasedLevel = 4
 
 let private covered =
     testCaseTask "everything that can be stored occurs in the stores of released versions" (fun () ->

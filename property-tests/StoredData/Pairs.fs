@@ -20,35 +20,43 @@ open Tansu.PropertyTests.StoredData.TopicActs
 open Tansu.PropertyTests.Waiting
 
 /// The state in which a pair is archived.
-type Pair =
+type Stage =
     | Following
     | Switched
     | Promoted
 
-    member this.Name = $"pair-{this}".ToLowerInvariant()
+    member this.Prefix = $"pair-{this}".ToLowerInvariant()
+
+/// An archived pair. The name determines its folder, so each version's pairs need names of their own.
+type Pair = {
+    Name: string
+    Stage: Stage
+} with
 
     /// Returns the URL of a part, such as `lake`.
     member this.Part(name: string) =
         $"file://{fixedFolder this.Name}/{name}"
 
     /// The store that accepts writes.
-    member this.Active = this.Part(if this = Following then "store" else "standby")
+    member this.Active = this.Part(if this.Stage = Following then "store" else "standby")
 
     /// The store that follows, or is fenced.
-    member this.Passive = this.Part(if this = Following then "standby" else "store")
+    member this.Passive = this.Part(if this.Stage = Following then "standby" else "store")
 
     /// All archived stores.
     member this.Stores = [
         this.Passive
         this.Active
-        if this = Following then
+        if this.Stage = Following then
             yield! [ this.Part "fork"; this.Part "backup" ]
     ]
 
-let all = [ Following; Switched; Promoted ]
+let stages = [ Following; Switched; Promoted ]
 
 let tryFind (name: string) =
-    all |> List.tryFind (fun pair -> pair.Name = name)
+    stages
+    |> List.tryFind (fun stage -> name.StartsWith(stage.Prefix, StringComparison.Ordinal))
+    |> Option.map (fun stage -> { Name = name; Stage = stage })
 
 let private alone (store: string) = [ "--storage-engine"; store ]
 let private lake (pair: Pair) = [ "--lake-url"; pair.Part "lake" ]
@@ -131,7 +139,7 @@ let play (pair: Pair) (program: Program) =
                     do! atLast "a maintenance run saves a snapshot" (fun () -> passes "" real > before)
                     do! awaitStandby TimeProvider.System real.Bootstrap
 
-                    match pair with
+                    match pair.Stage with
                     | Following ->
                         do! succeed program [ "fork"; pair.Active; pair.Part "fork"; "--keep"; "366d"; "--yes" ]
                         do! succeed program [ "restore"; pair.Active; pair.Part "backup"; "--yes" ]
@@ -139,7 +147,7 @@ let play (pair: Pair) (program: Program) =
                     | Promoted -> ()
                 })
 
-        if pair = Promoted then
+        if pair.Stage = Promoted then
             // Write records that reach the tables but not the standby, so that the promotion loses them.
             do! session (alone pair.Passive @ lake pair) (fun _ ports -> writeRound 2 ports)
             do! succeed program [ "promote"; pair.Active; "--yes" ]
@@ -149,7 +157,7 @@ let play (pair: Pair) (program: Program) =
                 task {
                     do! writeRound 2 ports
 
-                    if pair <> Promoted then
+                    if pair.Stage <> Promoted then
                         do! awaitStandby TimeProvider.System real.Bootstrap
                 })
 
@@ -205,7 +213,7 @@ let pairLines (pair: Pair) (serve: Sites.Serving) (writtenUntilMs: int64) =
 /// Continues the tables and the standby of an archived pair, before and after the format level is raised.
 let resume (pair: Pair) (clock: TimeProvider) (serve: Sites.Serving) (program: Program) =
     task {
-        if pair = Promoted then
+        if pair.Stage = Promoted then
             let! lost = program.Run [ "standby"; "lost"; pair.Passive; pair.Active ]
             Expect.stringContains lost.output "delta_cdc_json" $"the lost records: {lost.error}"
             // A fenced store becomes the standby once it is empty.
@@ -223,7 +231,7 @@ let resume (pair: Pair) (clock: TimeProvider) (serve: Sites.Serving) (program: P
                     do! JsonTables.expectRounds ports 5
 
                     // A promotion removes the members of groups.
-                    if pair <> Promoted then
+                    if pair.Stage <> Promoted then
                         do! featuresGoOn ports "anna"
 
                     do! awaitStandby clock ports.Bootstrap

@@ -34,7 +34,7 @@ type Expected = {
 /// Store to write: its name, which begins with the kind of store, its number of shards, and how to write it.
 type private Scene = { Name: string; Shards: int; Play: Program -> Task<int64> }
 
-let private scenes = [
+let private scenes (version: string) = [
     { Name = "file"; Shards = 3; Play = fun program -> Scenes.everything program false false }
     { Name = "postgres"; Shards = 3; Play = fun program -> Scenes.everything program true true }
     { Name = "s3"; Shards = 3; Play = fun program -> Scenes.everything program true false }
@@ -50,8 +50,16 @@ let private scenes = [
     }
     { Name = "file-shelved"; Shards = 1; Play = RareScenes.shelved }
     { Name = "site"; Shards = 2; Play = Sites.play }
-    for pair in Pairs.all do
-        { Name = pair.Name; Shards = 1; Play = Pairs.play pair }
+    for kind in [ "file"; "postgres"; "s3" ] do
+        { Name = $"{kind}-idle"; Shards = 1; Play = IdleClients.play (kind = "postgres") }
+    {
+        Name = "file-restored"
+        Shards = 1
+        Play = IdleClients.restore (Path.Combine(folder, version, "file-idle.gz"))
+    }
+    for stage in Pairs.stages do
+        let name = $"{stage.Prefix}-{version}"
+        { Name = name; Shards = 1; Play = Pairs.play { Name = name; Stage = stage } }
 ]
 
 /// Returns what the program that wrote a store at this port answers about it.
@@ -107,7 +115,7 @@ let private write (command: string list) (version: string) (scene: Scene) =
 let run (arguments: string list) =
     match arguments with
     | program :: version :: names ->
-        for scene in scenes do
+        for scene in scenes version do
             if names.IsEmpty || List.contains scene.Name names then
                 (write [ Path.GetFullPath program ] version scene).GetAwaiter().GetResult()
 
