@@ -294,6 +294,7 @@ let private exceptions: (string * string) list = [
         field, "no scene gives it a value yet; only `stored values` tests it"
 
     "EpochStartedEvent.IsPromotion", "only nested in a catalog's state; the tests of pairs compare the epochs"
+    "ShardSnapshot.Archive.RenewedAtMs", "only nested in the restored state of file-restored, which has no snapshot"
     "AbortedArchivedEvent.Page.RemovedBelow", "zero in a new page"
     "AbortedArchivedEvent.Replaced.FirstOffset", "the replaced pages begin at offset 0"
     "ShardSnapshot.Groups.Transactions.Offsets.RetentionSeconds", "TxnOffsetCommit has no retention time"
