@@ -395,7 +395,7 @@ let private pairing (commit: string) =
             do! produce newer "alone"
             do! admin newer "cluster upgrade"
             do! produce newer "after the upgrade"
-            Expect.isFalse (isCopied "before the upgrade") "no second copy"
+            Expect.isFalse (isCopied "before the upgrade") $"no second copy:\n{older.Log}\n{newer.Log}"
 
             newer.Terminate() |> ignore
             let! promoted = run scratch.Path variables [ "promote"; "s3://test/b"; "--yes" ]
