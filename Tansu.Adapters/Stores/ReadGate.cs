@@ -26,6 +26,9 @@ internal sealed class ReadGate(int most, TimeSpan patience, TimeProvider time)
     private readonly ByteBudget _budget = new(MaxBytes);
     private long _succeeded;
 
+    /// <summary>The largest number of reads at a time. A change applies to later calls.</summary>
+    public int MaxReads { get; set; } = most;
+
     /// <summary>Waits for its turn, and then reads.</summary>
     /// <param name="what">The read's description for error messages.</param>
     /// <param name="bytes">The number of bytes to read.</param>
@@ -35,7 +38,7 @@ internal sealed class ReadGate(int most, TimeSpan patience, TimeProvider time)
     public async Task<T> RunAsync<T>(string what, int bytes, Func<Task<T>> read, CancellationToken cancellationToken)
     {
         var begun = time.GetTimestamp();
-        var held = Math.Max(bytes, MaxBytes / most);
+        var held = Math.Max(bytes, MaxBytes / MaxReads);
         await _budget.HoldAsync(held, cancellationToken).ConfigureAwait(false);
         try
         {

@@ -7,8 +7,8 @@ namespace Tansu.Adapters.Stores;
 
 /// <summary>Tells other brokers of appends (<c>NOTIFY tansu</c>).</summary>
 /// <remarks>
-/// <para>Notifications have a connection of their own and are never part of an append's transaction: the server commits
-/// transactions that notify only one after another. While a notification is under way, the next ones gather.</para>
+/// <para>Notifications are never part of an append's transaction: the server commits transactions that notify only one
+/// after another. While a notification is under way, the next ones gather.</para>
 /// <para>Appending with notifications costs a third more than appending alone, and wakes every listener. So none is
 /// sent while all brokers that listen are linked with this one, which pushes its entries to them.</para>
 /// </remarks>
@@ -53,9 +53,6 @@ internal sealed class LogAnnouncer : IAsyncDisposable
     private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
     private readonly CancellationTokenSource _stopping = new();
     private readonly Task _loop;
-    private NpgsqlConnection? _connection;
-    private PostgresServer? _server;
-    private int _processId;
     private int _listenerProcessId;
     private bool _othersListen;
     private long _nextLook;
@@ -81,10 +78,6 @@ internal sealed class LogAnnouncer : IAsyncDisposable
     /// <summary>Returns the number of listeners that need no notification; null for none.</summary>
     public Func<int>? Linked { get; set; }
 
-    /// <summary>Whether this broker sent a notification.</summary>
-    /// <param name="processId">The id of the server process that sent it.</param>
-    public bool IsOwn(int processId) => processId == Volatile.Read(ref _processId);
-
     /// <summary>Announces an append and returns at once. Other brokers learn of it soon, or not at all.</summary>
     public void Announce(string logName)
     {
@@ -101,7 +94,6 @@ internal sealed class LogAnnouncer : IAsyncDisposable
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
         await _loop.ConfigureAwait(false);
-        await CloseAsync().ConfigureAwait(false);
         _stopping.Dispose();
     }
 
@@ -120,7 +112,12 @@ internal sealed class LogAnnouncer : IAsyncDisposable
                         await Task.Delay(UntilNextLook, _stopping.Token).ConfigureAwait(false);
                     }
 
-                    await SendAsync(Take()).ConfigureAwait(false);
+                    var names = Take();
+                    await _connections.RunAsync(
+                        "Notifying other brokers of appends",
+                        0,
+                        (connection, token) => SendAsync(connection, names, token),
+                        _stopping.Token).ConfigureAwait(false);
                     hasNotified = false;
                 }
 #pragma warning disable CA1031 // After any error try another connection, to keep notifying.
@@ -128,13 +125,10 @@ internal sealed class LogAnnouncer : IAsyncDisposable
 #pragma warning restore CA1031
                 {
                     // Only hints are lost: other brokers also look at the logs by themselves.
-                    await CloseAsync().ConfigureAwait(false);
                     if (!hasNotified && !_stopping.IsCancellationRequested)
                     {
                         hasNotified = true;
-                        _notice?.Invoke(
-                            $"{PostgresErrors.WhileRunning("Notifying other brokers of appends", error).Message}; "
-                            + "retrying");
+                        _notice?.Invoke($"{error.Message}; retrying");
                     }
 
                     await Task.Delay(PauseAfterFailure, _stopping.Token).ConfigureAwait(false);
@@ -156,25 +150,12 @@ internal sealed class LogAnnouncer : IAsyncDisposable
         }
     }
 
-    private async Task SendAsync(string names)
+    /// <returns>Whether a notification was needed.</returns>
+    private async Task<bool> SendAsync(NpgsqlConnection connection, string names, CancellationToken cancellationToken)
     {
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
-        limit.CancelAfter(_connections.RequestTimeout);
-        if (_server != _connections.Server)
-        {
-            await CloseAsync().ConfigureAwait(false);
-        }
-
-        if (_connection is null)
-        {
-            _server = _connections.Server;
-            _connection = await PostgresConnections.OpenAsync(_server.Single, limit.Token).ConfigureAwait(false);
-            Volatile.Write(ref _processId, _connection.ProcessID);
-        }
-
         if (!_othersListen || UntilNextLook == TimeSpan.Zero)
         {
-            _othersListen = await DoOthersListenAsync(_connection, limit.Token).ConfigureAwait(false);
+            _othersListen = await DoOthersListenAsync(connection, cancellationToken).ConfigureAwait(false);
             _nextLook = Environment.TickCount64 + (long)LookEvery.TotalMilliseconds;
         }
 
@@ -182,8 +163,10 @@ internal sealed class LogAnnouncer : IAsyncDisposable
         // there.
         if (_othersListen)
         {
-            await _connection.ScalarAsync(Notify, limit.Token, Parameter(names)).ConfigureAwait(false);
+            await connection.ScalarAsync(Notify, cancellationToken, Parameter(names)).ConfigureAwait(false);
         }
+
+        return _othersListen;
     }
 
     private async Task<bool> DoOthersListenAsync(NpgsqlConnection connection, CancellationToken cancellationToken)
@@ -199,15 +182,6 @@ internal sealed class LogAnnouncer : IAsyncDisposable
             // Always notify if the server has no pg_locks or the role may not read it. An error that has closed the
             // connection is not such a case.
             return true;
-        }
-    }
-
-    private async Task CloseAsync()
-    {
-        if (_connection is { } connection)
-        {
-            _connection = null;
-            await connection.DisposeAsync().ConfigureAwait(false);
         }
     }
 }

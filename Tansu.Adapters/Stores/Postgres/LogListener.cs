@@ -1,3 +1,4 @@
+using Npgsql;
 using Tansu.Adapters.Threads;
 
 namespace Tansu.Adapters.Stores;
@@ -6,7 +7,8 @@ namespace Tansu.Adapters.Stores;
 /// <remarks>
 /// <para>The first subscription opens the connection, and it is opened again whenever it is lost. Each time, every open
 /// log is signalled once, because notifications may have been missed.</para>
-/// <para>Behind a pooler whose connections share sessions, no broker can listen.</para>
+/// <para>Behind a pooler whose connections share sessions, no broker can listen. A broker also stops listening while
+/// the server has no connection to spare. It then finds appends by polling.</para>
 /// </remarks>
 internal sealed class LogListener(
     PostgresConnections connections,
@@ -59,11 +61,12 @@ internal sealed class LogListener(
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
 
-            using var here = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, connections.Moved);
+            using var here = CancellationTokenSource.CreateLinkedTokenSource(
+                _stopping.Token, connections.Moved, connections.Quota.Exhausted);
             try
             {
                 // A connection to a replaced primary would never fail, and never bring a notification.
-                if (!connections.IsInDoubt)
+                if (!connections.IsInDoubt && !here.IsCancellationRequested)
                 {
                     await ListenAsync(connections.Server, () => isFailing = false, here.Token).ConfigureAwait(false);
                 }
@@ -72,7 +75,11 @@ internal sealed class LogListener(
             catch (Exception error)
 #pragma warning restore CA1031
             {
-                if (!here.IsCancellationRequested)
+                if (error is PostgresException said && PostgresErrors.IsConnectionLimit(said))
+                {
+                    connections.Quota.OnRejected(connections.Server.Pool);
+                }
+                else if (!here.IsCancellationRequested)
                 {
                     // An idle broker learns only here that its server is gone.
                     var translated = connections.Translate("Listening for appends", error, _stopping.Token);
@@ -104,7 +111,7 @@ internal sealed class LogListener(
         {
             connection.Notification += (_, said) =>
             {
-                if (!announcer.IsOwn(said.PID))
+                if (!server.Pool.Has(said.PID))
                 {
                     Signal(said.Payload);
                 }

@@ -10,7 +10,9 @@ namespace Tansu.Adapters.Stores;
 internal sealed class PostgresConnections : IAsyncDisposable
 {
     private const double BytesPerSecond = 1024 * 1024;
-    private const int CheckSeconds = 10;
+
+    /// <summary>Shorter than the time after which NATs drop idle connections.</summary>
+    private static readonly TimeSpan MaxIdle = TimeSpan.FromMinutes(2);
 
     private readonly PostgresSettings _settings;
     private readonly Action<string>? _notice;
@@ -20,6 +22,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
     private readonly TaskCompletionSource _idle = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
     private readonly List<PostgresServer> _servers = [];
+    private readonly Task _resizing;
     private CancellationTokenSource _moved = new();
     private Task _search = Task.CompletedTask;
     private int _failures;
@@ -33,9 +36,11 @@ internal sealed class PostgresConnections : IAsyncDisposable
         _notice = notice;
         RequestTimeout = requestTimeout;
         Description = settings.Description;
-        Server = new PostgresServer(settings, found, CheckAsync);
+        Quota = new PostgresQuota(settings, notice);
+        Server = new PostgresServer(settings, found, OnOpenedAsync, Quota);
         _servers.Add(Server);
-        _reads = new ReadGate(Math.Max(1, settings.Driver.MaxPoolSize / 2), requestTimeout, TimeProvider.System);
+        _reads = new ReadGate(1, requestTimeout, TimeProvider.System);
+        _resizing = ResizeAsync();
     }
 
     /// <summary>
@@ -58,6 +63,9 @@ internal sealed class PostgresConnections : IAsyncDisposable
             }
         }
     }
+
+    /// <summary>The store's share of the server's connections.</summary>
+    public PostgresQuota Quota { get; }
 
     /// <summary>Provides the conditions with which statements detect a failover.</summary>
     public required PostgresGuard Guard { get; init; }
@@ -98,7 +106,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// Takes a connection from the pool. Throws the driver's errors. If there are several servers, a failure starts a
     /// search for the primary, and then another attempt.
     /// </summary>
-    public async ValueTask<NpgsqlConnection> OpenAsync(PostgresWork work)
+    public async ValueTask<PostgresPool.Lease> RentAsync(PostgresWork work)
     {
         if (IsInDoubt)
         {
@@ -108,7 +116,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
         var server = Server;
         try
         {
-            return await OpenAsync(server.Pool, work.Token).ConfigureAwait(false);
+            return await server.Pool.RentAsync(work.Token).ConfigureAwait(false);
         }
         catch (Exception error) when (_settings.Hosts.Count > 1
             && !work.Token.IsCancellationRequested
@@ -122,7 +130,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
             }
         }
 
-        return await OpenAsync(Server.Pool, work.Token).ConfigureAwait(false);
+        return await Server.Pool.RentAsync(work.Token).ConfigureAwait(false);
     }
 
     /// <summary>Opens a connection. All errors on the way become errors of the driver.</summary>
@@ -157,11 +165,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
         using var work = Begin(bytes, cancellationToken);
         try
         {
-            var connection = await OpenAsync(work).ConfigureAwait(false);
-            await using (connection.ConfigureAwait(false))
-            {
-                return await RunCheckedAsync(connection, run, work).ConfigureAwait(false);
-            }
+            using var lease = await RentAsync(work).ConfigureAwait(false);
+            return await RunCheckedAsync(lease.Connection, run, work).ConfigureAwait(false);
         }
         catch (Exception error) when (PostgresErrors.IsOfDriver(error))
         {
@@ -179,7 +184,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
         using var watch = _drops.Start(Server, connection.ProcessID, work);
         var token = work.Token;
         var isUnconfirmed = false;
-        connection.Notice += (_, said) => isUnconfirmed |= said.Notice.Routine == "SyncRepWaitForLSN";
+        NoticeEventHandler onNotice = (_, said) => isUnconfirmed |= said.Notice.Routine == "SyncRepWaitForLSN";
+        connection.Notice += onNotice;
         T result;
         try
         {
@@ -189,6 +195,10 @@ internal sealed class PostgresConnections : IAsyncDisposable
         {
             await Guard.VerifyAsync(connection, token).ConfigureAwait(false);
             result = await run(connection, token).ConfigureAwait(false);
+        }
+        finally
+        {
+            connection.Notice -= onNotice;
         }
 
         return isUnconfirmed ? throw new NpgsqlException("the wait for the synchronous standby was cancelled") : result;
@@ -200,8 +210,11 @@ internal sealed class PostgresConnections : IAsyncDisposable
         string what,
         int bytes,
         Func<NpgsqlConnection, CancellationToken, Task<T>> run,
-        CancellationToken cancellationToken) =>
-        _reads.RunAsync(what, bytes, () => RunAsync(what, bytes, run, cancellationToken), cancellationToken);
+        CancellationToken cancellationToken)
+    {
+        _reads.MaxReads = Math.Max(1, Server.Pool.Size / 2);
+        return _reads.RunAsync(what, bytes, () => RunAsync(what, bytes, run, cancellationToken), cancellationToken);
+    }
 
     /// <summary>
     /// Returns the exception of <see cref="IStore"/> for an error. If the error shows that connections are lost, drops
@@ -232,6 +245,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// <summary>Waits for the work under way, and refuses new work.</summary>
     public async Task CompleteAsync()
     {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        await _resizing.ConfigureAwait(false);
         lock (_gate)
         {
             _closing = true;
@@ -248,13 +263,13 @@ internal sealed class PostgresConnections : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await CompleteAsync().ConfigureAwait(false);
-        await _stopping.CancelAsync().ConfigureAwait(false);
         await _search.ConfigureAwait(false);
         foreach (var server in _servers)
         {
             await server.DisposeAsync().ConfigureAwait(false);
         }
 
+        Quota.Dispose();
         _stopping.Dispose();
     }
 
@@ -318,7 +333,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
             var known = _servers.Find(server => server.Found == found);
             if (known is null)
             {
-                known = new PostgresServer(_settings, found, CheckAsync);
+                known = new PostgresServer(_settings, found, OnOpenedAsync, Quota);
                 _servers.Add(known);
             }
 
@@ -335,18 +350,45 @@ internal sealed class PostgresConnections : IAsyncDisposable
         moved.Cancel();
     }
 
+    /// <summary>Adapts the pool to the free connections of the server, even while the store is idle.</summary>
+    private async Task ResizeAsync()
+    {
+        while (!_stopping.IsCancellationRequested)
+        {
+            await Task.Delay(PostgresQuota.Tick, _stopping.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            var server = Server;
+            server.Pool.CloseIdle(MaxIdle);
+            if (Quota.IsDue() && server.Pool.Count > 0)
+            {
+                // Requests report a failure of the server themselves.
+                Task counting = RunAsync(
+                    "Counting connections", 0, (open, token) => Quota.CountAsync(server, open, token), _stopping.Token);
+                await counting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+    }
+
+    private async Task OnOpenedAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
+    {
+        await CheckAsync(server, connection, token).ConfigureAwait(false);
+        if (Quota.IsScarce || server.Pool.Size < _settings.Driver.MaxPoolSize)
+        {
+            await Quota.CountAsync(server, connection, token).ConfigureAwait(false);
+        }
+    }
+
     /// <summary>Checks a new connection for everything that was checked when the store was opened.</summary>
     /// <remarks>
     /// A standby or a pooler may have replaced the server since then, or the tables may have been migrated.
     /// </remarks>
-    private async Task CheckAsync(PostgresServer server, NpgsqlConnection connection)
+    private async Task CheckAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
     {
         using var command = connection.Command("SELECT version, pg_is_in_recovery(), pg_backend_pid() FROM tansu_schema");
-        command.CommandTimeout = CheckSeconds;
-        var row = await command.ExecuteReaderAsync().ConfigureAwait(false);
+        var row = await command.ExecuteReaderAsync(token).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {
-            var version = await row.ReadAsync().ConfigureAwait(false) ? row.GetInt32(0) : 0;
+            var version = await row.ReadAsync(token).ConfigureAwait(false) ? row.GetInt32(0) : 0;
             PostgresSchema.CheckVersion(Description, version);
             if (row.GetBoolean(1))
             {

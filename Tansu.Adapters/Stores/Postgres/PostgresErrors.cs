@@ -9,15 +9,34 @@ namespace Tansu.Adapters.Stores;
 /// </summary>
 internal static class PostgresErrors
 {
+    /// <summary>The remedy for a connection limit.</summary>
+    public const string RaiseLimit =
+        "stop other clients, or raise the CONNECTION LIMIT of the role or database, the server's max_connections, or "
+        + "the pooler's limit";
+
     /// <summary>
     /// Whether an error comes from the driver. Other errors are bugs, or already exceptions of <see cref="IStore"/>.
     /// </summary>
     public static bool IsOfDriver(Exception error) =>
         error is NpgsqlException or OperationCanceledException or TimeoutException or IOException or SocketException;
 
+    /// <summary>Whether a server or a pooler has rejected a connection because it has too many.</summary>
+    /// <remarks>PgBouncer and Supavisor use general error codes for this.</remarks>
+    public static bool IsConnectionLimit(PostgresException said) =>
+        said.SqlState == PostgresErrorCodes.TooManyConnections
+        || said.MessageText.StartsWith("no more connections allowed", StringComparison.Ordinal)
+        || said.MessageText.Contains("max client", StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>Whether the server lacks a function, or does not let this role call it.</summary>
+    public static bool IsUnsupported(PostgresException said) =>
+        said.SqlState is PostgresErrorCodes.UndefinedFunction or PostgresErrorCodes.FeatureNotSupported
+        || (said.SqlState == PostgresErrorCodes.InsufficientPrivilege
+            && said.MessageText.Contains(" pg_", StringComparison.Ordinal));
+
     /// <summary>Whether the connection is lost, so that others to the same server are probably lost too.</summary>
     public static bool IsOfConnection(Exception error) => error switch
     {
+        PostgresException said when IsConnectionLimit(said) => false,
         PostgresException said => said.SqlState.StartsWith("08", StringComparison.Ordinal)
             || said.SqlState is PostgresErrorCodes.AdminShutdown or PostgresErrorCodes.CrashShutdown or PostgresErrorCodes.CannotConnectNow
 
@@ -55,6 +74,9 @@ internal static class PostgresErrors
             PostgresErrorCodes.UniqueViolation => new StoreRefusedException(
                 $"{what}: {OneLine(said)}. The tables are inconsistent: restore the database from a backup.",
                 error),
+            _ when IsConnectionLimit(said) => new StoreUnavailableException(
+                $"{what}: {OneLine(said)} ({said.SqlState}). Each broker or command needs a connection: {RaiseLimit}",
+                error),
             _ => new StoreUnavailableException($"{what}: {OneLine(said)} ({said.SqlState})", error)
             {
                 // Hosted databases report the same code when they reach the size that is paid for.
@@ -76,6 +98,14 @@ internal static class PostgresErrors
     {
         if (error is PostgresException said)
         {
+            if (IsUnsupported(said))
+            {
+                return new StoreRefusedException(
+                    $"{store}: {OneLine(said)}. Tansu requires this feature of PostgreSQL: allow role {user} to use "
+                    + "it, or use another server.",
+                    error);
+            }
+
             return (Advice(said.SqlState, user) ?? AdviceOnPooler(said.MessageText)) is { } advice
                 ? new StoreRefusedException($"{store}: {OneLine(said)}: {advice}.", error)
                 : WhileRunning($"Opening {store}", error);
@@ -135,6 +165,7 @@ internal static class PostgresErrors
     public static string Reason(Exception error) => error switch
     {
         PostgresException said => OneLine(said),
+        PostgresPool.BusyException => error.Message,
         OperationCanceledException or TimeoutException => "timed out",
         NpgsqlException { InnerException: TimeoutException or OperationCanceledException } => "timed out",
         NpgsqlException { InnerException: SocketException or IOException or System.Security.Authentication.AuthenticationException } =>

@@ -46,7 +46,7 @@ internal sealed class PostgresEventLog(
     /// the lookup and the returned row, which add a tenth to a commit.
     /// </summary>
     private static readonly string AppendAgain =
-        AppendIf("pg_postmaster_start_time() = $5 AND statement_timestamp() < $6");
+        AppendIf($"{PostgresProcess.StartTime} = $5 AND statement_timestamp() < $6");
 
     /// <summary>Too short to restore the tables of a running server and to write the lost entries again.</summary>
     private static readonly TimeSpan ProofLifetime = TimeSpan.FromMilliseconds(250);
@@ -163,17 +163,14 @@ internal sealed class PostgresEventLog(
         var isSent = false;
         try
         {
-            var connection = await connections.OpenAsync(work).ConfigureAwait(false);
-            await using (connection.ConfigureAwait(false))
+            using var lease = await connections.RentAsync(work).ConfigureAwait(false);
+            isSent = true;
+            if (!await connections.RunCheckedAsync(
+                lease.Connection,
+                (open, token) => InsertAsync(open, number, headMemory, payloadMemory, token),
+                work).ConfigureAwait(false))
             {
-                isSent = true;
-                if (!await connections.RunCheckedAsync(
-                    connection,
-                    (open, token) => InsertAsync(open, number, headMemory, payloadMemory, token),
-                    work).ConfigureAwait(false))
-                {
-                    return AppendOutcome.Conflict;
-                }
+                return AppendOutcome.Conflict;
             }
         }
         catch (Exception error) when (PostgresErrors.IsOfDriver(error))
@@ -371,7 +368,8 @@ internal sealed class PostgresEventLog(
         CancellationToken cancellationToken)
     {
         // Expire the proof early here, so that the server seldom has to reject it.
-        if (_proof is { } proof && options.TimeProvider.GetElapsedTime(proof.Timestamp) < ProofLifetime * 0.8)
+        if (connections.Guard.DetectsRestarts && _proof is { } proof
+            && options.TimeProvider.GetElapsedTime(proof.Timestamp) < ProofLifetime * 0.8)
         {
             using var again = connection.Command(
                 AppendAgain,

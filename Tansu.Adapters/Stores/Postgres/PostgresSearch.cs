@@ -132,7 +132,7 @@ internal static class PostgresSearch
         }
         catch (PostgresException error) when (!PostgresErrors.IsOfConnection(error))
         {
-            // Servers that only resemble PostgreSQL have no such file.
+            // Aurora has no such file, and neither have servers that only resemble PostgreSQL.
             return 0;
         }
     }

@@ -14,24 +14,33 @@ internal sealed class PostgresServer : IAsyncDisposable
     /// </summary>
     private const int KeepAliveSeconds = 10;
 
-    private const int PreparedStatements = 20;
+    private const int PreparedStatements = 24;
+
+    private readonly NpgsqlDataSource _preparing;
 
     /// <summary>Prepares the sources of connections, and opens none.</summary>
     /// <param name="settings">The settings from the URL.</param>
     /// <param name="found">The server.</param>
-    /// <param name="check">Checks each new connection of the pool.</param>
-    public PostgresServer(PostgresSettings settings, PostgresFound found, Func<PostgresServer, NpgsqlConnection, Task> check)
+    /// <param name="onOpened">Checks each new connection of the pool.</param>
+    /// <param name="quota">Sets the size of the pool.</param>
+    public PostgresServer(
+        PostgresSettings settings,
+        PostgresFound found,
+        Func<PostgresServer, NpgsqlConnection, CancellationToken, Task> onOpened,
+        PostgresQuota quota)
     {
         Found = found;
-        var pool = settings.SourceOf(found.Host, driver =>
+        _preparing = settings.SourceOf(found.Host, driver =>
         {
+            driver.Pooling = false;
             driver.MaxAutoPrepare = found.SharesSessions ? 0 : PreparedStatements;
             driver.AutoPrepareMinUsages = 2;
-        });
-        pool.UsePhysicalConnectionInitializer(
-            static _ => throw new NotSupportedException("Connections are opened asynchronously."),
-            connection => check(this, connection));
-        Pool = pool.Build();
+        }).Build();
+        Pool = new PostgresPool(
+            _preparing,
+            TimeSpan.FromSeconds(settings.Driver.Timeout),
+            (connection, token) => onOpened(this, connection, token),
+            quota.OnRejected);
         Single = Unpooled(settings, found.Host, keepAliveSeconds: 0);
         Waiting = Unpooled(settings, found.Host, KeepAliveSeconds);
     }
@@ -40,7 +49,7 @@ internal sealed class PostgresServer : IAsyncDisposable
     public PostgresFound Found { get; }
 
     /// <summary>Connections for the store's work.</summary>
-    public NpgsqlDataSource Pool { get; }
+    public PostgresPool Pool { get; }
 
     /// <summary>Connections outside the pool, which are closed when they are disposed.</summary>
     public NpgsqlDataSource Single { get; }
@@ -61,7 +70,8 @@ internal sealed class PostgresServer : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await Pool.DisposeAsync().ConfigureAwait(false);
+        Pool.Dispose();
+        await _preparing.DisposeAsync().ConfigureAwait(false);
         await Single.DisposeAsync().ConfigureAwait(false);
         await Waiting.DisposeAsync().ConfigureAwait(false);
     }

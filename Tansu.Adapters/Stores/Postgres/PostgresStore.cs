@@ -90,6 +90,11 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
                     options.OnNotice?.Invoke(notice);
                 }
 
+                if (options.EndsAtFailover && process.Limitation is { } limitation)
+                {
+                    options.OnNotice?.Invoke($"{settings.Description} {limitation}");
+                }
+
                 return new PostgresStore(settings, found with { SharesSessions = sharesSessions }, process, options);
             }
         }
@@ -166,6 +171,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
         }
 
         await _listener.DisposeAsync().ConfigureAwait(false);
+        await _announcer.DisposeAsync().ConfigureAwait(false);
         await _connections.CompleteAsync().ConfigureAwait(false);
         foreach (var opening in logs)
         {
@@ -176,7 +182,6 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
             }
         }
 
-        await _announcer.DisposeAsync().ConfigureAwait(false);
         await _connections.DisposeAsync().ConfigureAwait(false);
     }
 

@@ -51,6 +51,8 @@ let tests =
         PostgresHosts.tests
         PostgresRollbacks.tests
         PostgresProviders.tests
+        PostgresFunctions.tests
+        PostgresLimits.tests
         Azure.tests
         AzureTokens.tests
         FrozenClocks.tests

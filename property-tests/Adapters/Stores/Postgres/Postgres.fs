@@ -339,7 +339,8 @@ let private connecting = [
             do! appendNext log 1L
 
             let sessions =
-                $"SELECT string_agg(pid::text, ' ' ORDER BY pid) FROM pg_stat_activity WHERE datname = '{database}' AND query LIKE '%%advanced%%' AND pid <> pg_backend_pid()"
+                "SELECT string_agg(pid::text, ' ' ORDER BY pid) FROM pg_stat_activity "
+                + $"WHERE datname = '{database}' AND query ~ 'advanced|pg_locks'"
 
             let! before = server.Scalar<string>("postgres", sessions)
 

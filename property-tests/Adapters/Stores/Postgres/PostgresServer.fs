@@ -182,6 +182,20 @@ type Server private (directory: string, port: int, environment: (string * string
             return name
         }
 
+    /// Creates an empty database, and an ordinary role of the same name that owns it. Returns the name and the URL.
+    member this.NewOwnedDatabase() =
+        task {
+            let! name = this.NewDatabase()
+
+            do!
+                this.Execute(
+                    "postgres",
+                    $"CREATE ROLE {name} LOGIN PASSWORD 'its'; ALTER DATABASE {name} OWNER TO {name}"
+                )
+
+            return name, this.UrlAs(name, "its", name)
+        }
+
     /// Ends all other sessions of a database, as a restart of the server or an administrator does.
     member this.EndSessions(database: string) =
         this.Execute(

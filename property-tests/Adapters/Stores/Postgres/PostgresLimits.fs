@@ -1,0 +1,179 @@
+/// PostgreSQL stores that share a small connection limit.
+module Tansu.PropertyTests.Stores.PostgresLimits
+
+open System
+open System.Collections.Concurrent
+open System.Threading
+open System.Threading.Tasks
+open Expecto
+open Tansu.Adapters.Stores
+open Tansu.PropertyTests.Stores.Helpers
+open Tansu.PropertyTests.Stores.Postgres
+open Tansu.PropertyTests.Stores.PostgresServer
+
+/// Opens a store that listens for appends, as a broker does.
+let private openBroker (url: string) (notices: ConcurrentQueue<string>) =
+    task {
+        let options = StoreOptions(OnNotice = Action<string> notices.Enqueue)
+        let! store = patiently (fun () -> PostgresStore.OpenAsync(url, options, none))
+        let! log = openLogPatiently store
+        store.Subscribe ignore |> ignore
+        return store, log
+    }
+
+/// Waits until the number of a database's sessions that meet a condition is as expected.
+let private untilSessions (server: Server) (database: string) (condition: string) (isExpected: int64 -> bool) =
+    task {
+        let count =
+            $"SELECT count(*) FROM pg_stat_activity WHERE datname = '{database}' AND {condition}"
+
+        use limit = new CancellationTokenSource(patience)
+        let mutable isSo = false
+
+        while not isSo do
+            let! sessions = server.Scalar<int64>("postgres", count)
+            isSo <- isExpected sessions
+            Expect.isFalse limit.IsCancellationRequested $"{sessions} sessions with {condition}"
+            do! Task.Delay 50
+    }
+
+let private listening =
+    "pid IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory')"
+
+/// Starts more writes than a pool has connections. Each holds its connection for a while.
+let private burst (store: IStore) =
+    Task.WhenAll [|
+        for _ in 1..20 -> store.Blobs.PutAsync(Guid.NewGuid().ToString "N", sequence [| 1uy |], none).AsTask()
+    |]
+
+let private slowWrites =
+    """
+    CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_sleep(0.02); RETURN NULL; END $$;
+    CREATE TRIGGER pause AFTER INSERT ON tansu_blob EXECUTE FUNCTION pause()
+    """
+
+let private sharing (scope: string) (start: unit -> Server) (restrict: Server -> string -> Task<unit>) =
+    testCaseTask $"five busy brokers share 20 connections of a {scope}, and leave some free" (fun () ->
+        task {
+            let server = start ()
+            let! database, url = server.NewOwnedDatabase()
+            do! restrict server database
+            let brokers = ResizeArray<PostgresStore * Task>()
+            use stopping = new CancellationTokenSource()
+
+            let keepBusy store : Task =
+                task {
+                    while not stopping.IsCancellationRequested do
+                        do! burst store
+                }
+
+            try
+                for number in 1L .. 5L do
+                    let! store, log = openBroker url (ConcurrentQueue())
+                    do! appendNext log number
+
+                    if number = 1L then
+                        do! server.Execute(database, slowWrites)
+
+                    do! burst store
+                    brokers.Add((store, keepBusy store))
+
+                do! untilSessions server database "true" (fun sessions -> sessions <= 19L)
+                use! command = patiently (fun () -> openUrl url)
+                let! log = openLogPatiently command
+                do! expectEntries log 1L 5L
+            finally
+                stopping.Cancel()
+
+            for store, work in brokers do
+                do! work
+                do! store.DisposeAsync()
+        })
+
+let private limitRole (server: Server) (role: string) (limit: int) =
+    server.Execute("postgres", $"ALTER ROLE {role} CONNECTION LIMIT {limit}")
+
+let tests =
+    testList "postgres connection limits" [
+        sharing "role" shared.Force (fun server name -> limitRole server name 20)
+        sharing "database" shared.Force (fun server name ->
+            server.Execute("postgres", $"ALTER DATABASE {name} CONNECTION LIMIT 20"))
+        sharing "server" Server.Start (fun server _ ->
+            task {
+                // Three are reserved for superusers.
+                do! server.Execute("postgres", "ALTER SYSTEM SET max_connections = 23")
+                server.Restart()
+            })
+
+        testCaseTask "a broker continues on a single connection, and uses all again when the limit is lifted" (fun () ->
+            task {
+                let server = shared.Value
+                let! database, url = server.NewOwnedDatabase()
+                let notices = ConcurrentQueue()
+                let! broker, log = openBroker url notices
+                use store = broker
+                do! untilSessions server database listening ((=) 1L)
+                do! server.Execute(database, slowWrites)
+                do! limitRole server database 1
+                do! burst store
+                do! appendRange log 1L 3L
+                do! untilSessions server database "true" ((=) 1L)
+                Expect.stringContains (Seq.exactlyOne notices) "continuing with fewer connections" "the notice"
+
+                let! rejected =
+                    failure<StoreUnavailableException> "a second broker" (fun () -> openUrl url)
+
+                Expect.stringContains rejected.Message "too many connections for role" "the cause"
+                Expect.stringContains rejected.Message "raise the CONNECTION LIMIT" "the remedy"
+
+                do! limitRole server database -1
+                do! untilSessions server database listening ((=) 1L)
+
+                let! writes =
+                    server.Holding(
+                        database,
+                        "LOCK TABLE tansu_blob",
+                        fun () ->
+                            task {
+                                let writes = burst store
+                                do! untilSessions server database "wait_event_type = 'Lock'" ((=) 16L)
+                                return writes
+                            }
+                    )
+
+                do! writes
+            })
+
+        testCaseTask "idle brokers give up their listeners and spare connections for another broker" (fun () ->
+            task {
+                let server = shared.Value
+                let! database, url = server.NewOwnedDatabase()
+                do! limitRole server database 4
+                let stores = ResizeArray<PostgresStore>()
+
+                for number in 1L .. 4L do
+                    let! store, log = openBroker url (ConcurrentQueue())
+                    stores.Add store
+                    do! burst store
+                    do! appendNext log number
+
+                for store in stores do
+                    do! store.DisposeAsync()
+            })
+
+        testCaseTask "a broker continues when a pooler accepts no more clients" (fun () ->
+            task {
+                let! database = newDatabase ()
+
+                let pooler =
+                    Pooler.Start(shared.Value, "transaction", [ "BOUNCER_MAX_CLIENTS", "2" ])
+
+                let! broker, log = openBroker (pooler.Url database) (ConcurrentQueue())
+                use store = broker
+                do! shared.Value.Execute(database, slowWrites)
+                do! burst store
+                do! appendRange log 1L 3L
+                let! names = namesOf store.Blobs ""
+                Expect.hasLength names 20 "objects"
+            })
+    ]
