@@ -77,13 +77,13 @@ let tests =
                 (0, "")
                 "findings"
 
-        testCase "the Python scripts that judge schemas and tables pass mypy"
+        testCase "the Python scripts that judge schemas, tables and images pass mypy"
         <| fun () ->
             Machine.need "mypy"
 
             let mypy = [
                 "env"
-                "MYPYPATH=property-tests:property-tests/Lake/Readers"
+                "MYPYPATH=property-tests:property-tests/Lake/Readers:property-tests/Images"
                 "mypy"
                 "--disallow-untyped-defs"
                 "--ignore-missing-imports"
@@ -92,5 +92,5 @@ let tests =
                 "--cache-dir=/dev/null"
             ]
 
-            expectClean mypy (fun path -> Regex.IsMatch(path, @"^property-tests/(Schemas|Lake/Readers)/.*\.py$"))
+            expectClean mypy (fun path -> Regex.IsMatch(path, @"^property-tests/(Schemas|Lake/Readers|Images)/.*\.py$"))
     ]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|spark|strace|debootstrap|podman`.
+#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|seaweedfs|spark|strace|debootstrap|podman`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet into this clone.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
@@ -101,6 +101,9 @@ pyiceberg) conda pyiceberg pyiceberg=0.11.1 "${pyarrow[@]}" ;;
 deltalake) conda deltalake deltalake=1.5.0 "${pyarrow[@]}" ;;
 clickhouse) modules ../Lake/Readers/clickhouse ;;
 mysql) conda mysql mysql-server=9.6 mysql-client=9.6 ;;
+compose) conda compose docker-compose ;;
+# The version in compose.yaml.
+seaweedfs) conda seaweedfs --no-deps seaweedfs=4.18 ;;
 # The tests need only the jars of this package.
 spark) conda spark --no-deps pyspark=3.5.5 ;;
 wine)

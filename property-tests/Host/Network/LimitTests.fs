@@ -559,6 +559,19 @@ let private memory =
                 let mebi = 1024L * 1024L
                 let bytes = if compaction < 0L then compaction else compaction * mebi
                 Expect.equal (MemoryLimit.HeapBytes(limit * mebi, bytes)) (heap * mebi) "the heap's"
+
+        testCase "a broker on the machine of fly.toml accepts more connections than Fly's proxy sends"
+        <| fun () ->
+            let config = System.IO.File.ReadAllText $"{Machine.repository}/fly.toml"
+
+            let number (pattern: string) =
+                int64 (System.Text.RegularExpressions.Regex.Match(config, pattern).Groups[1].Value)
+
+            // A machine's kernel keeps up to 56 MiB of its memory.
+            let usable = (number @"(?m)^memory = ""(\d+)mb""" - 56L) <<< 20
+            let heap = MemoryLimit.HeapBytes(usable, -1L)
+            let plan = MemoryPlan.For(Tansu.CommandLine.BrokerOptions.Defaults, heap)
+            Expect.isGreaterThan (int64 plan.MaxConnections) (number @"(?m)^hard_limit = (\d+)") "connections"
     ]
 
 /// Limits that connections with TLS keep as well.
