@@ -8,7 +8,8 @@ WORKDIR /tansu
 COPY . .
 # To use another package feed: docker build --build-arg NUGET_SOURCE=…
 ARG NUGET_SOURCE
-RUN ./publish program
+# The image has no use for debug symbols, and the compiler needs the most memory while it writes its output.
+RUN DEBUG_SYMBOLS=no ./publish program
 RUN .ci/image-root /image
 
 FROM scratch
