@@ -40,6 +40,9 @@ def from_container(*arguments: str, text: str = "") -> str:
 
 
 def main() -> None:
+    # An interrupted run may have left its volumes.
+    run(*COMPOSE, "down", "--volumes")
+
     # Compose would give this name to the result of `build: .`.
     run("podman", "tag", IMAGE, f"docker.io/library/test-{BROKER}")
     up()
