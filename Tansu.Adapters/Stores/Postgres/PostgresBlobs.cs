@@ -147,7 +147,7 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
 
     private NpgsqlCommand Guarded(
         NpgsqlConnection connection, string statement, params ReadOnlySpan<NpgsqlParameter> own) =>
-        connection.Command(connections.Guard.Adapt(statement), [.. own, connections.Guard.Server()]);
+        connection.Command(statement, [.. own, connections.Guard.Server()]);
 
     private static async Task<List<BlobInfo>> ListAsync(NpgsqlCommand command, CancellationToken cancellationToken)
     {

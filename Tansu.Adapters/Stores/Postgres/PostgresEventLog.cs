@@ -46,7 +46,7 @@ internal sealed class PostgresEventLog(
     /// the lookup and the returned row, which add a tenth to a commit.
     /// </summary>
     private static readonly string AppendAgain =
-        AppendIf($"{PostgresProcess.StartTime} = $5 AND statement_timestamp() < $6");
+        AppendIf("pg_postmaster_start_time() = $5 AND statement_timestamp() < $6");
 
     /// <summary>Too short to restore the tables of a running server and to write the lost entries again.</summary>
     private static readonly TimeSpan ProofLifetime = TimeSpan.FromMilliseconds(250);
@@ -368,8 +368,7 @@ internal sealed class PostgresEventLog(
         CancellationToken cancellationToken)
     {
         // Expire the proof early here, so that the server seldom has to reject it.
-        if (connections.Guard.DetectsRestarts && _proof is { } proof
-            && options.TimeProvider.GetElapsedTime(proof.Timestamp) < ProofLifetime * 0.8)
+        if (_proof is { } proof && options.TimeProvider.GetElapsedTime(proof.Timestamp) < ProofLifetime * 0.8)
         {
             using var again = connection.Command(
                 AppendAgain,

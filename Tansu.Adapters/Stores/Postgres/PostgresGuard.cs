@@ -33,9 +33,6 @@ internal sealed class PostgresGuard(string description, PostgresProcess first, b
     /// <summary>The timeline of the verified server; 0 if it has none.</summary>
     public long Timeline => _verified.Timeline;
 
-    /// <summary>Whether the verified server reports its start time.</summary>
-    public bool DetectsRestarts => _verified.HasStartTime;
-
     /// <summary>Fails with <see cref="StoreRolledBackException"/> when the store can no longer be used.</summary>
     public Task Ended => _ended.Task;
 
@@ -43,7 +40,7 @@ internal sealed class PostgresGuard(string description, PostgresProcess first, b
     public long Uploads => Volatile.Read(ref _uploads);
 
     /// <summary>The condition for the verified server. The numbered parameter is <see cref="Server"/>.</summary>
-    public static string OnServer(int parameter) => Required($"{PostgresProcess.StartTime} = ${parameter}");
+    public static string OnServer(int parameter) => Required($"pg_postmaster_start_time() = ${parameter}");
 
     /// <summary>
     /// The condition for the verified server and an intact log, whose id is the first parameter.
@@ -61,15 +58,12 @@ internal sealed class PostgresGuard(string description, PostgresProcess first, b
     public NpgsqlParameter Server() =>
         Ended.Exception?.InnerException is { } rollback ? throw rollback : Parameter(_verified.StartedAt);
 
-    /// <inheritdoc cref="PostgresProcess.Adapt"/>
-    public string Adapt(string statement) => _verified.Adapt(statement);
-
     /// <summary>Makes the command for a statement with <see cref="OnLog"/>.</summary>
     public NpgsqlCommand CommandOnLog(
         NpgsqlConnection connection, string statement, LastSeenEntry seen, params ReadOnlySpan<NpgsqlParameter> own)
     {
         var (number, identity) = seen.Value;
-        return connection.Command(Adapt(statement), [.. own, Server(), Parameter(number), Parameter(identity)]);
+        return connection.Command(statement, [.. own, Server(), Parameter(number), Parameter(identity)]);
     }
 
     /// <summary>Returns the place where a log notes its newest entry.</summary>
@@ -137,8 +131,7 @@ internal sealed class PostgresGuard(string description, PostgresProcess first, b
             var (number, identity) = seen.Value;
             NpgsqlParameter[] parameters =
                 [Parameter(id), Parameter(number), Parameter(identity), Parameter(server.StartedAt), Parameter(name)];
-            var found = await connection.ScalarAsync(server.Adapt(FindLoss), cancellationToken, parameters)
-                .ConfigureAwait(false);
+            var found = await connection.ScalarAsync(FindLoss, cancellationToken, parameters).ConfigureAwait(false);
             if (found is long tail)
             {
                 var finding = tail < number

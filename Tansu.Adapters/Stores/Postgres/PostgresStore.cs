@@ -90,9 +90,13 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
                     options.OnNotice?.Invoke(notice);
                 }
 
-                if (options.EndsAtFailover && process.Limitation is { } limitation)
+                if (options.EndsAtFailover && process.Timeline == 0)
                 {
-                    options.OnNotice?.Invoke($"{settings.Description} {limitation}");
+                    options.OnNotice?.Invoke(
+                        $"{settings.Description} does not report its timeline (pg_current_wal_lsn(), "
+                        + "pg_walfile_name()), as is usual on Aurora. If a failover loses commits that no running "
+                        + "broker has seen, consumers are not told. Among several servers in the storage URL, a former "
+                        + "primary is not recognized");
                 }
 
                 return new PostgresStore(settings, found with { SharesSessions = sharesSessions }, process, options);

@@ -65,15 +65,11 @@ let tests =
         optional ("pg_stat_activity is denied", "REVOKE ALL ON pg_stat_activity FROM PUBLIC", "not list its sessions")
 
         for way, change in ways do
-            for name, expected in
-                [
-                    "pg_current_wal_lsn", "does not report its timeline"
-                    "pg_walfile_name", "does not report its timeline"
-                    "pg_postmaster_start_time", "does not report its start time"
-                ] do
-                optional ($"{name} is {way}", change name, expected)
+            for name in [ "pg_current_wal_lsn"; "pg_walfile_name" ] do
+                optional ($"{name} is {way}", change name, "does not report its timeline")
 
-            required "pg_is_in_recovery" (way, change)
+            for name in [ "pg_is_in_recovery"; "pg_postmaster_start_time" ] do
+                required name (way, change)
 
         testCaseTask "without a timeline, a broker treats every restart as a failover" (fun () ->
             task {
