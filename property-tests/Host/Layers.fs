@@ -5,6 +5,7 @@ module Tansu.PropertyTests.Host.Layers
 open System
 open System.Reflection
 open Expecto
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Host.CompiledCode
 
 /// Lists each use of one folder by another, with an example. The files directly in the root count as one folder.
@@ -105,21 +106,12 @@ let tests =
 
         for assembly, root in
             [
-                for name in
-                    [
-                        "Codec"
-                        "Schemas"
-                        "Lake"
-                        "Client"
-                        "Adapters"
-                        "Log"
-                        "Engine"
-                        "Tool"
-                        "Broker"
-                        "Web"
-                    ] do
-                    $"Tansu.{name}", $"Tansu.{name}"
-                "tansu", "Tansu.Host"
+                for folder in IO.Directory.GetDirectories(Machine.repository, "Tansu.*") do
+                    match IO.Path.GetFileName folder with
+                    | "Tansu.Host" -> "tansu", "Tansu.Host"
+                    | "Tansu.Testing" -> ()
+                    | name when IO.File.Exists $"{folder}/{name}.csproj" -> name, name
+                    | _ -> ()
             ] do
             test $"the folders of {root} form no cycle" {
                 let uses = usesIn assembly root
