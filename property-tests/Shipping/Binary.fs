@@ -21,7 +21,8 @@ let private Dynamic = 2
 let private Interpreter = 3
 let private SymbolTable = 2
 
-let private largest = 66_000_000L
+/// Debian 13's OpenSSL and glibc make the file 2 MB larger than Debian 12's do.
+let private largest = 68_500_000L
 
 let tests =
     testList "the file" [
