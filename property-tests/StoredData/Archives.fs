@@ -105,13 +105,11 @@ let rec private fixedPlace (folder: string) =
         Thread.Sleep 100
         fixedPlace folder
 
-let private programs = "/usr/lib/postgresql/15/bin"
-
 /// Runs statements in a PostgreSQL store.
 let sql (engine: string) (statements: string) =
     task {
         let! _ =
-            shell $"{programs}/psql" [ "--quiet"; "--set=ON_ERROR_STOP=1"; "--no-psqlrc"; engine ] statements
+            shell "psql" [ "--quiet"; "--set=ON_ERROR_STOP=1"; "--no-psqlrc"; engine ] statements
 
         return ()
     }
@@ -124,7 +122,7 @@ let private postgres () =
 
         let save archive =
             task {
-                let! script = shell $"{programs}/pg_dump" [ "--no-owner"; url ] ""
+                let! script = shell "pg_dump" [ "--no-owner"; url ] ""
                 use packed = new StreamWriter(writing archive)
 
                 for line in script.Split '\n' do

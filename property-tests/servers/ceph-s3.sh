@@ -88,7 +88,8 @@ C
     uuid="$(cat /proc/sys/kernel/random/uuid)"
     timeout 30 ceph osd new "$uuid" >/dev/null
     ceph-osd -i 0 --mkfs --osd-uuid "$uuid" >/dev/null 2>&1
-    ceph-osd -i 0 >/dev/null 2>&1
+    # Debian 13's Ceph looks for its object classes at a relative path, and the gateway does not start without them.
+    env --chdir=/ ceph-osd -i 0 >/dev/null 2>&1
     wait_for osd_is_up
     timeout 60 radosgw-admin user create --uid=test --display-name=test \
         --access-key=testaccess --secret-key=testsecretkey >/dev/null 2>&1
@@ -105,10 +106,9 @@ C
 case "${1:-}" in
 start)
     shift 2
-    start "$@" || {
-        stop
-        exit 1
-    }
+    trap stop EXIT
+    start "$@"
+    trap - EXIT
     ;;
 stop) stop ;;
 *)

@@ -32,9 +32,12 @@ packages() {
 
 modules() {
     packages npm nodejs npm
-    npm ls --prefix "$1" >/dev/null 2>&1 && return
+    [[ "$1/node_modules/.package-lock.json" -nt "$1/package-lock.json" ]] && return
     echo "installing with npm into $(readlink -f "$1")/node_modules"
-    npm ci --prefix "$1" --no-audit --no-fund --loglevel error >/dev/null
+    # Debian's npm 9 cannot read the overrides that leave out large packages.
+    local npm=(npm)
+    (("$(npm --version | cut -d . -f 1)" >= 10)) || npm=(npx --yes npm@10)
+    "${npm[@]}" ci --prefix "$1" --no-audit --no-fund --loglevel error >/dev/null
 }
 
 # Installs packages of conda-forge. The first argument names their folder in artifacts.
@@ -76,9 +79,10 @@ podman)
         packages "nft /usr/lib/podman/aardvark-dns" nftables netavark aardvark-dns
     fi
     ;;
-java) packages javac openjdk-17-jdk-headless ;;
-postgres) packages /usr/lib/postgresql/15/bin/initdb postgresql-15 ;;
+java) packages javac default-jdk-headless ;;
+postgres) packages "/usr/lib/postgresql/*/bin/initdb ps openssl" postgresql procps openssl ;;
 pgbouncer) packages pgbouncer pgbouncer ;;
+systemd) packages "systemctl systemd-analyze" systemd ;;
 ceph) packages "ceph ceph-mon ceph-osd monmaptool radosgw radosgw-admin curl" ceph-mon ceph-osd ceph-common radosgw curl ;;
 kafkajs) modules ../clients ;;
 confluent) modules ../clients/confluent ;;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# PostgreSQL 15 for tests: loopback only, synchronous commits, user "postgres" with the password in PGPASSWORD.
+# The newest installed PostgreSQL: loopback only, synchronous commits, user "postgres" with the password in PGPASSWORD.
 #   `PG_DIR=… PG_PORT=… PGPASSWORD=… [PG_PRIMARY=<port>] [PG_TLS=1] postgres.sh COMMAND`.
 # Commands: start, stop, restart, crash (a restart without a shutdown), promote,
 # freeze (stops all processes), thaw and wipe (stops the server and deletes PG_DIR).
@@ -7,7 +7,7 @@
 # With PG_PRIMARY the first start makes a standby of the server at that port, and promote makes it a primary.
 # With PG_TLS the server has a certificate for "localhost", signed by $PG_DIR/ca.crt.
 set -euo pipefail
-binaries=/usr/lib/postgresql/15/bin
+binaries="$(dirname "$(printf '%s\n' /usr/lib/postgresql/*/bin/initdb | sort --version-sort | tail -n 1)")"
 
 # The server refuses to run as root.
 as_postgres() {

@@ -13,12 +13,10 @@ open Tansu.PropertyTests.Shipping.Packages.Release
 let private inSystem (name: string) (body: (string -> string) -> unit) =
     testCase name
     <| fun () ->
-        if
-            (runBy [ "unshare"; "--mount"; "test"; "-x"; "/bin/systemctl" ] "/" [] []).Result.exitCode
-            <> 0
-        then
-            skiptest "the test needs the right to mount, and the programs of systemd"
+        if (runBy [ "unshare"; "--mount"; "true" ] "/" [] []).Result.exitCode <> 0 then
+            skiptest "run it as root, with the right to mount"
 
+        Machine.need "systemd"
         use scratch = new Scratch()
 
         let script =
