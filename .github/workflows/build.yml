@@ -32,16 +32,29 @@ jobs:
       - if: runner.os == 'Linux'
         run: ./test --seed 1
 
+  # .ci/rehearse runs this job without GitHub. It reads `image`, `env` and each one-line `run`.
   all:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    container:
+      image: debian:trixie
+      # Tests create namespaces, mounts and containers. Stopped servers need an init process to reap them, and an
+      # overlay cannot keep its changes on the container's own overlay.
+      options: --privileged --init --shm-size 2g --volume /tmp
+    timeout-minutes: 120
+    env:
+      DEBIAN_FRONTEND: noninteractive
+      LANG: C.UTF-8
     steps:
+      # The actions and the SDK need these packages. The tests install everything else.
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl git libicu-dev
       - uses: actions/checkout@v5
         with: { fetch-depth: 0, persist-credentials: false }
+      # Both folders belong to the runner's user, and git rejects another user's repository.
+      - run: chown -R 0:0 . "$HOME"
       - uses: actions/setup-dotnet@v5
         with: { global-json-file: global.json }
       - uses: mamba-org/setup-micromamba@v2
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/run
+      - run: .ci/run
 
   audit:
     runs-on: ubuntu-24.04
