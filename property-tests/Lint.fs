@@ -11,6 +11,11 @@ let private sources (folders: string list) (extension: string) =
     |> List.collect Machine.filesBelow
     |> List.filter (fun path -> Regex.IsMatch(path, $@"\.{extension}$"))
 
+let private projects () =
+    Directory.GetDirectories(Machine.repository, "Tansu.*")
+    |> Seq.map Path.GetFileName
+    |> List.ofSeq
+
 let private linesMatching (pattern: Regex) paths = [
     for path in paths do
         for number, line in Seq.indexed (File.ReadLines(Path.Combine(Machine.repository, path))) do
@@ -26,16 +31,28 @@ let private expectNone (name: string) (found: string seq) =
 /// Sources of the program and of Tansu.Testing, without the calls to the system and the generator. The part for .NET 8
 /// is left out too, because it cannot reference Tansu.Codec.
 let private portableSources () =
-    Directory.GetDirectories(Machine.repository, "Tansu.*")
-    |> Seq.map Path.GetFileName
-    |> List.ofSeq
-    |> fun projects -> sources projects "(cs|fs)"
+    sources (projects ()) "(cs|fs)"
     |> List.filter (fun path -> not (Regex.IsMatch(path, "^Tansu.(Codec/(Platform|Generat)|Testing/Remote)")))
 
 let tests =
     testList "lint" [
         Phrases.tests
         Links.tests
+        Staleness.tests
+
+        testCase "no test is defined only on some machines (skip it with OptIn.require or skiptest)"
+        <| fun () ->
+            let hiding =
+                Regex(
+                    @"\bif .*\b(Environment|OptIn|OperatingSystem|Socket|isLongRun)\b.* then\s+(yield!? )?test[A-Z]"
+                    + @"|match .*(GetEnvironmentVariable|OptIn).* with\s+\| (null|None) -> (\(\)|\[\])"
+                )
+
+            Expect.isTrue (hiding.IsMatch "if isLongRun then\ntestCase") "the check sees a hidden test"
+
+            sources [ "property-tests" ] "fs"
+            |> List.filter (fun path -> hiding.IsMatch(File.ReadAllText(Path.Combine(Machine.repository, path))))
+            |> expectNone "files that hide tests"
 
         // Reflective formatting compiles, and fails at run time in a native program.
         testCase "production F# formats no value by reflection (use $\"{x}\", not sprintf \"%d\" or \"%A\")"
@@ -43,7 +60,7 @@ let tests =
             let reflective =
                 Regex(@"%[Aa]\b|(sprintf|printf|printfn|eprintf|eprintfn|failwithf|kprintf|bprintf)\s+""[^""]*%[^sO%]")
 
-            sources [ "Tansu.Domain"; "Tansu.CommandLine" ] "fs"
+            sources (projects ()) "fs"
             |> linesMatching reflective
             |> expectNone "reflective formatting"
 
@@ -51,7 +68,7 @@ let tests =
         // optimised, but production is.
         testCase "production F# has no task { }, which the optimiser breaks (write it in C#)"
         <| fun () ->
-            sources [ "Tansu.Domain"; "Tansu.CommandLine" ] "fs"
+            sources (projects ()) "fs"
             |> linesMatching (Regex @"\b(task|backgroundTask)\s*\{|^\s*(task|backgroundTask)$")
             |> expectNone "tasks"
 
@@ -92,26 +109,8 @@ let tests =
         // Handlers are one file for each API, and their tests follow them.
         testCase "no folder but Handlers holds more than 25 source files"
         <| fun () ->
-            let projects = [
-                "Tansu.Adapters"
-                "Tansu.Log"
-                "Tansu.Engine"
-                "Tansu.CommandLine"
-                "Tansu.Tool"
-                "Tansu.Broker"
-                "Tansu.Web"
-                "Tansu.Host"
-                "Tansu.Domain"
-                "Tansu.Codec"
-                "Tansu.Client"
-                "Tansu.Schemas"
-                "Tansu.Lake"
-                "property-tests"
-                "benchmarks"
-            ]
-
             let crowded =
-                sources projects "(cs|fs)"
+                sources ("property-tests" :: "benchmarks" :: projects ()) "(cs|fs)"
                 |> Seq.countBy Path.GetDirectoryName
                 |> Seq.filter (fun (folder, files) -> files > 25 && not (Regex.IsMatch(folder, "Handlers$|Generated")))
 

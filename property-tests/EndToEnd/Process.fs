@@ -173,6 +173,9 @@ let private metrics =
 
             let exitCode, _ = broker.Terminate()
             Expect.equal exitCode 0 $"exit code; it said:\n{broker.Log}"
+
+            if not Socket.OSSupportsIPv6 then
+                skiptest "IPv4 has passed; run it on a machine with IPv6 too"
         })
 
 let private metricsOfS3 =

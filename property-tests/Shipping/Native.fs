@@ -22,10 +22,11 @@ let private entryPoint = (image "ENTRYPOINT").Trim('[', ']', '"')
 
 /// Makes a test that only root runs. For other users it is skipped, with the reason.
 let rootTest (name: string) (body: unit -> Threading.Tasks.Task<unit>) =
-    if Environment.IsPrivilegedProcess then
-        testCaseTask name body
-    else
-        testCase name (fun () -> skiptest "only root may use chroot and listen on port 53")
+    testCaseTask name (fun () ->
+        if not Environment.IsPrivilegedProcess then
+            skiptest "run it as root, who may use chroot and listen on port 53"
+
+        body ())
 
 /// Command that starts the program in another root directory, as the image's user.
 let commandIn (root: string) = [ "chroot"; $"--userspec={user}"; root; entryPoint ]

@@ -106,6 +106,7 @@ let tests =
                     "Tansu.Tests.Quick.dll --quick --without .simulation."
                     "the simulation:"
                     "Tansu.Tests.Quick.dll --quick .simulation."
+                    "also left to ./test all: all tests in property-tests/EndToEnd and property-tests/Shipping"
                     "7 passed, 0 failed\n"
                 ]
 

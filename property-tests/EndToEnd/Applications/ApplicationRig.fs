@@ -23,6 +23,14 @@ let private rounds =
 
 let isLongRun = rounds > 0
 
+/// Makes a test that the short run lists as skipped.
+let longCase (name: string) (body: unit -> unit) =
+    testCase name (fun () ->
+        if not isLongRun then
+            skiptest "run it with ./test applications"
+
+        body ())
+
 /// Reads the guide's block of properties that begins with this comment, so that the published settings are tested.
 let fromGuide (title: string) =
     let page =

@@ -177,6 +177,5 @@ let tests =
         testCase
             "tables equal PostgreSQL after random changes and kills"
             (equalsSource "postgres" (ignore >> startPostgres))
-        if isLongRun then
-            testCase "tables equal MySQL after random changes and kills" (equalsSource "mysql" startMySql)
+        longCase "tables equal MySQL after random changes and kills" (equalsSource "mysql" startMySql)
     ]

@@ -13,12 +13,9 @@ let javaPatience = TimeSpan.FromMinutes 4.0
 
 /// Returns a variable's value, or skips the test.
 let required (variable: string) =
-    match Environment.GetEnvironmentVariable variable with
-    | null
-    | "" -> skiptest $"needs {variable}; see CONTRIBUTING.md"
-    | value ->
-        Machine.need "java"
-        value
+    let value = OptIn.require variable
+    Machine.need "java"
+    value
 
 /// Writes a new properties file, and returns its path. A later setting overrides an earlier one.
 let propertiesIn (directory: string) (settings: (string * string) list) =

@@ -117,7 +117,6 @@ let private migrating (isToKafka: bool) () =
 
 let tests =
     testList "MirrorMaker" [
-        if isLongRun then
-            testCase "moves a topic with an ACL and its group from Kafka, under kills" (migrating false)
-            testCase "moves a topic with a table and its group back to Kafka, under kills" (migrating true)
+        longCase "moves a topic with an ACL and its group from Kafka, under kills" (migrating false)
+        longCase "moves a topic with a table and its group back to Kafka, under kills" (migrating true)
     ]

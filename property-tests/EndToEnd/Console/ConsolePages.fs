@@ -137,9 +137,13 @@ let tests =
 
             play "outage" switchStore broker
 
-        if Environment.GetEnvironmentVariable "WRITE_SCREENSHOTS" = "1" then
-            testCase "writes the screenshots" (onDirectory "screenshots")
+        testCase "writes the screenshots"
+        <| fun () ->
+            OptIn.require "WRITE_SCREENSHOTS" |> ignore
+            onDirectory "screenshots" ()
 
-        if Environment.GetEnvironmentVariable "MEASURE_CONSOLE" = "1" then
-            testCase "measures its pages" (onDirectory "figures")
+        testCase "measures its pages"
+        <| fun () ->
+            OptIn.require "MEASURE_CONSOLE" |> ignore
+            onDirectory "figures" ()
     ]

@@ -180,10 +180,11 @@ let private clients =
     if JavaClients.libraries.IsSome then
         "librdkafka and Java"
     else
-        "librdkafka (Java needs KAFKA_HOME)"
+        "librdkafka"
 
 let tests =
     testList "fleet" [
+        OptIn.omittedWithout "KAFKA_HOME" "Java's clients survive the faults too"
         testCaseTask $"kills, suspensions and cut links lose and double no record of {clients}" (fun () ->
             task {
                 Machine.need "iproute2"

@@ -10,10 +10,8 @@ open Tansu.PropertyTests.EndToEnd.RealBroker
 
 /// Folder with Java's clients, if KAFKA_HOME names an unpacked release of Apache Kafka.
 let libraries =
-    match Environment.GetEnvironmentVariable "KAFKA_HOME" with
-    | null
-    | "" -> None
-    | home -> Some(Path.Combine(home, "libs"))
+    OptIn.tryValue "KAFKA_HOME"
+    |> Option.map (fun home -> Path.Combine(home, "libs"))
 
 /// The arguments with which `java` runs a program of the folder `clients`.
 let argumentsOf (libraries: string) (program: string) = [
@@ -25,20 +23,18 @@ let argumentsOf (libraries: string) (program: string) = [
 
 /// Runs a program against a new broker, and returns the lines of its output.
 let private run (program: string) (flags: string) (arguments: string list) (input: string list) =
-    match libraries with
-    | None -> skiptest "needs KAFKA_HOME"
-    | Some folder ->
-        Machine.need "java"
-        use broker = new FlaggedBroker(List.ofArray (flags.Split ' '))
+    let folder = Path.Combine(OptIn.require "KAFKA_HOME", "libs")
+    Machine.need "java"
+    use broker = new FlaggedBroker(List.ofArray (flags.Split ' '))
 
-        // A program that waits for a lost record must not outlive its test.
-        let command =
-            [ "--verbose"; string (patience.TotalSeconds - 2.0); "java" ]
-            @ argumentsOf folder program
-            @ broker.Process.Bootstrap :: arguments
+    // A program that waits for a lost record must not outlive its test.
+    let command =
+        [ "--verbose"; string (patience.TotalSeconds - 2.0); "java" ]
+        @ argumentsOf folder program
+        @ broker.Process.Bootstrap :: arguments
 
-        let output = (shell "timeout" command (String.Join('\n', input))).Result
-        List.ofArray (output.Split('\n', StringSplitOptions.RemoveEmptyEntries))
+    let output = (shell "timeout" command (String.Join('\n', input))).Result
+    List.ofArray (output.Split('\n', StringSplitOptions.RemoveEmptyEntries))
 
 let private queue () =
     let random = Random(int Check.seed)

@@ -14,10 +14,7 @@ open Tansu.PropertyTests.Waiting
 
 /// The folder of Trino 434. Skips the test unless TRINO_HOME names one.
 let home () =
-    match Environment.GetEnvironmentVariable "TRINO_HOME" with
-    | null
-    | "" -> skiptest "needs TRINO_HOME"
-    | folder -> Path.GetFullPath folder
+    Path.GetFullPath(OptIn.require "TRINO_HOME")
 
 /// Starts a server, and waits until it is ready. It ends by itself if the tests are killed.
 let private startJava (folder: string) (libraries: string list) (arguments: string list) =

@@ -5,6 +5,7 @@ open System
 open System.Threading
 open Confluent.Kafka
 open Expecto
+open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine
 open Tansu.PropertyTests.EndToEnd.MirrorScene
 open Tansu.PropertyTests.EndToEnd.RealBroker
@@ -349,6 +350,7 @@ let tests =
             transactions
             compacted
             Moving.tests
+            OptIn.omittedWithout "TANSU_TEST_KAFKA" "the other cluster is Apache Kafka"
             pendingOffsets
             shrinking
             vanishing

@@ -8,6 +8,7 @@ open System.Text.Json
 open Expecto
 open Tansu.Schemas
 open Tansu.Schemas.Formats
+open Tansu.PropertyTests
 
 /// Each draft's folder and `$schema`, and the number of its cases that need `$vocabulary`.
 let private drafts = [
@@ -60,9 +61,10 @@ let private parse references (draftUrl: string) (schema: JsonElement) =
         with :? SchemaException ->
             None)
 
-let private judge (suite: string) (metaSchemas: string) (draft: string, draftUrl: string, allowed: int) =
+let private judge (draft: string, draftUrl: string, allowed: int) =
     testCase draft (fun () ->
-        let references = referencesOf suite metaSchemas draft
+        let suite = OptIn.require "JSON_SCHEMA_SUITE"
+        let references = referencesOf suite (OptIn.require "JSON_META_SCHEMAS") draft
 
         let verdicts = [
             for path in Directory.GetFiles($"{suite}/tests/{draft}", "*.json") do
@@ -87,9 +89,4 @@ let private judge (suite: string) (metaSchemas: string) (draft: string, draftUrl
         Expect.isNonEmpty verdicts "cases"
         Expect.equal failed.Length allowed (String.concat "\n" failed))
 
-let tests =
-    testList "json suite" [
-        match Environment.GetEnvironmentVariable "JSON_SCHEMA_SUITE" with
-        | null -> ()
-        | suite -> yield! List.map (judge suite (Environment.GetEnvironmentVariable "JSON_META_SCHEMAS")) drafts
-    ]
+let tests = testList "json suite" (List.map judge drafts)
