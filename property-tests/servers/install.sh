@@ -34,9 +34,9 @@ modules() {
     packages npm nodejs npm
     [[ "$1/node_modules/.package-lock.json" -nt "$1/package-lock.json" ]] && return
     echo "installing with npm into $(readlink -f "$1")/node_modules"
-    # Debian's npm 9 cannot read the overrides that leave out large packages.
+    # Older versions, such as Debian's, misread the overrides that leave out large packages.
     local npm=(npm)
-    (("$(npm --version | cut -d . -f 1)" >= 10)) || npm=(npx --yes npm@10)
+    (("$(npm --version | cut -d . -f 1)" >= 11)) || npm=(npx --yes npm@11)
     "${npm[@]}" ci --prefix "$1" --no-audit --no-fund --loglevel error >/dev/null
 }
 
