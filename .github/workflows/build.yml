@@ -92,6 +92,9 @@ jobs:
       - name: Check that the tag is the program's version
         run: test "v$(artifacts/tansu --version | cut -d ' ' -f 2)" = "$GITHUB_REF_NAME"
       - run: .ci/smoke artifacts/tansu
+      - name: Check that the binary has at most 66 MB
+        if: matrix.processor == 'x64'
+        run: test "$(stat -c %s artifacts/tansu)" -le 66000000
       - name: Collect the sources, the components and the symbols
         run: |
           version="${GITHUB_REF_NAME#v}"

@@ -4,6 +4,7 @@ module Tansu.PropertyTests.Shipping.Binary
 open System
 open System.IO
 open Expecto
+open Tansu.PropertyTests.EndToEnd.RealBroker
 
 /// Returns the types of an ELF file's segments or sections.
 let private typesOf (image: byte array) (tableAt: int) (entrySizeAt: int) (countAt: int) (typeAt: int) = [
@@ -21,8 +22,7 @@ let private Dynamic = 2
 let private Interpreter = 3
 let private SymbolTable = 2
 
-/// Debian 13's OpenSSL and glibc make the file 2 MB larger than Debian 12's do.
-let private largest = 68_500_000L
+let private largest = 66_000_000L
 
 let tests =
     testList "the file" [
@@ -40,5 +40,14 @@ let tests =
             Expect.isFalse (List.contains SymbolTable sections) "a symbol table"
 
         testCase $"has at most {largest} bytes"
-        <| fun () -> Expect.isLessThanOrEqual (FileInfo Native.program.Value).Length largest "size"
+        <| fun () ->
+            let size = (FileInfo Native.program.Value).Length
+            let built = (runBy [ Native.program.Value ] "/" [] [ "version" ]).Result.output
+            Expect.stringContains built "openssl " "the versions"
+
+            // The workflow checks the released binaries.
+            if size > largest && not (built.Contains "openssl 3.0.") then
+                skiptest $"releases link OpenSSL 3.0; this system's later version gives {size} bytes"
+
+            Expect.isLessThanOrEqual size largest "size"
     ]
