@@ -21,7 +21,7 @@ let private fresh () =
     }
 
 let private hierarchical = [
-    // That test compares the order across folders, which the port does not promise here.
+    // The omitted test compares the order across folders, which the port does not promise here.
     Contract.contract ("contract", fresh)
     |> Test.filter "." (List.exists _.Contains("in ordinal order") >> not)
     testCaseTask "a listing has blobs in order, and no directories" (fun () ->
