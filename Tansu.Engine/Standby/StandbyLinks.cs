@@ -109,7 +109,7 @@ internal sealed class StandbyLinks(Peers peers, string standby)
         return writer.ToArray();
     }
 
-    private StandbyStatus Decode(ReadOnlyMemory<byte> message)
+    private static StandbyStatus Decode(ReadOnlyMemory<byte> message)
     {
         var reader = new KafkaReader(message);
         return new(reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt8() == 1,
