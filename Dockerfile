@@ -9,7 +9,8 @@ COPY . .
 # To use another package feed: docker build --build-arg NUGET_SOURCE=…
 ARG NUGET_SOURCE
 # The image has no use for debug symbols, and the compiler needs the most memory while it writes its output.
-RUN DEBUG_SYMBOLS=no ./publish program
+# The analyzers would only add minutes: ./test runs them.
+RUN DEBUG_SYMBOLS=no RunAnalyzers=false ./publish program
 RUN .ci/image-root /image
 
 FROM scratch
