@@ -110,6 +110,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
     {
         if (IsInDoubt)
         {
+            // The search needs a connection of its own, and the pool may hold the last one that the server allows.
+            Server.Pool.CloseIdle(TimeSpan.Zero);
             await SearchAsync().WaitAsync(work.Token).ConfigureAwait(false);
         }
 
@@ -120,6 +122,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
         }
         catch (Exception error) when (_settings.Hosts.Count > 1
             && !work.Token.IsCancellationRequested
+            && error is not PostgresPool.BusyException
             && (PostgresErrors.IsOfDriver(error) || error is StoreUnavailableException))
         {
             Interlocked.Increment(ref _failures);

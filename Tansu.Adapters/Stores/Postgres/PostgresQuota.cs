@@ -15,6 +15,9 @@ internal sealed class PostgresQuota(PostgresSettings settings, Action<string>? n
     /// <summary>The interval of <see cref="IsDue"/>, and of counts while connections are scarce.</summary>
     public static readonly TimeSpan Tick = TimeSpan.FromSeconds(2);
 
+    /// <summary>How long a rejection stands in for the count where there is none.</summary>
+    private const int RejectionLifetimeMs = 120_000;
+
     private const int TicksIfPlentiful = 15;
 
     /// <summary>More than one, so that reopening the listener's connection does not exhaust the limit again.</summary>
@@ -38,6 +41,7 @@ internal sealed class PostgresQuota(PostgresSettings settings, Action<string>? n
 
     private readonly Lock _gate = new();
     private CancellationTokenSource _exhausted = new();
+    private volatile Rejection? _rejection;
     private int _ticks;
     private int _hasReportedLimit;
     private int _hasReportedDenial;
@@ -62,11 +66,18 @@ internal sealed class PostgresQuota(PostgresSettings settings, Action<string>? n
         var free = server.Found.SharesSessions
             ? null
             : await ReadFreeAsync(connection, cancellationToken).ConfigureAwait(false);
-        return Apply(server.Pool, free ?? int.MaxValue);
+        var accepted = _rejection is { } last && Environment.TickCount64 - last.AtMs < RejectionLifetimeMs
+            ? last.OpenCount
+            : int.MaxValue;
+        return Apply(server.Pool, free ?? accepted - server.Pool.Count);
     }
 
     /// <summary>Shrinks a pool for which the server has rejected a connection.</summary>
-    public void OnRejected(PostgresPool pool) => Apply(pool, free: 0);
+    public void OnRejected(PostgresPool pool)
+    {
+        _rejection = new(Environment.TickCount64, pool.Count);
+        Apply(pool, free: 0);
+    }
 
     public void Dispose() => _exhausted.Dispose();
 
@@ -117,4 +128,6 @@ internal sealed class PostgresQuota(PostgresSettings settings, Action<string>? n
             return null;
         }
     }
+
+    private sealed record Rejection(long AtMs, int OpenCount);
 }

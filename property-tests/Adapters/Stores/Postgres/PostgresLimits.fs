@@ -161,6 +161,70 @@ let tests =
                     do! store.DisposeAsync()
             })
 
+        testCaseTask "a busy broker leaves a command some of a pooler's clients" (fun () ->
+            task {
+                let! database = newDatabase ()
+
+                let pooler =
+                    Pooler.Start(shared.Value, "transaction", [ "BOUNCER_MAX_CLIENTS", "6" ])
+
+                let! broker, log = openBroker (pooler.Url database) (ConcurrentQueue())
+                use store = broker
+                do! appendNext log 1L
+                do! shared.Value.Execute(database, slowWrites)
+                // Outlast several counts, each of which could restore the pool's size.
+                let clock = Diagnostics.Stopwatch.StartNew()
+
+                while clock.Elapsed < PostgresQuota.Tick * 2.5 do
+                    do! burst store
+
+                let writes = burst store
+                use! command = openUrl (pooler.Url database)
+                let! same = command.OpenLogAsync("shard-0", none)
+                do! expectEntries same 1L 1L
+                do! writes
+            })
+
+        testCaseTask "waiting for the only connection starts no search among several servers" (fun () ->
+            task {
+                let server = shared.Value
+                let! database, url = server.NewOwnedDatabase()
+
+                let both =
+                    url.Replace($":{server.Port}/", $":{server.Port},127.0.0.1:1/")
+                    + "?connect_timeout=1"
+
+                let! broker, log = openBroker both (ConcurrentQueue())
+                use store = broker
+                do! untilSessions server database listening ((=) 1L)
+                do! limitRole server database 1
+                do! burst store
+                do! untilSessions server database "true" ((=) 1L)
+
+                let! writes =
+                    server.Holding(
+                        database,
+                        "LOCK TABLE tansu_blob",
+                        fun () ->
+                            task {
+                                let writes: Task = burst store
+                                do! Task.Delay 1500
+                                return writes
+                            }
+                    )
+
+                do! writes.ContinueWith ignore
+
+                let rejections () =
+                    IO.File.ReadLines $"{server.Directory}/log"
+                    |> Seq.filter _.Contains($"too many connections for role \"{database}\"")
+                    |> Seq.length
+
+                let before = rejections ()
+                do! appendRange log 1L 20L
+                Expect.isLessThan (rejections () - before) 10 "rejected logins during 20 appends"
+            })
+
         testCaseTask "a broker continues when a pooler accepts no more clients" (fun () ->
             task {
                 let! database = newDatabase ()
