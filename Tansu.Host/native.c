@@ -20,7 +20,6 @@
 int __real_getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **result);
 int __real_getpwuid_r(uid_t id, struct passwd *user, char *buffer, size_t size, struct passwd **result);
 const char *__real_X509_get_default_cert_file(void);
-const char *__real_X509_get_default_cert_dir(void);
 const EVP_CIPHER *__real_EVP_rc2_cbc(void);
 const EVP_CIPHER *__real_EVP_des_cbc(void);
 
@@ -89,11 +88,6 @@ int __wrap_getpwuid_r(uid_t id, struct passwd *user, char *buffer, size_t size, 
     return 0;
 }
 
-static bool has_ca_variable(void)
-{
-    return getenv("SSL_CERT_FILE") != NULL || getenv("SSL_CERT_DIR") != NULL;
-}
-
 // OpenSSL's defaults are paths of the distribution that compiled it.
 const char *__wrap_X509_get_default_cert_file(void)
 {
@@ -105,7 +99,7 @@ const char *__wrap_X509_get_default_cert_file(void)
         "/var/lib/ca-certificates/ca-bundle.pem",            // SUSE without that link
         "/etc/ssl/cert.pem",                                 // Alpine
     };
-    for (size_t index = 0; index < sizeof bundles / sizeof *bundles && !has_ca_variable(); index++)
+    for (size_t index = 0; index < sizeof bundles / sizeof *bundles; index++)
     {
         if (access(bundles[index], R_OK) == 0)
         {
@@ -117,7 +111,7 @@ const char *__wrap_X509_get_default_cert_file(void)
 
 const char *__wrap_X509_get_default_cert_dir(void)
 {
-    return has_ca_variable() ? __real_X509_get_default_cert_dir() : "/etc/ssl/certs";
+    return access("/etc/ssl/certs", F_OK) == 0 ? "/etc/ssl/certs" : "/etc/pki/tls/certs";
 }
 
 // Compares host names, ignoring case and a trailing dot on the first.
@@ -141,8 +135,13 @@ static bool is_localhost(const char *name)
 static bool is_own_name(const char *name)
 {
     char own[HOST_NAME_MAX + sizeof ".local"] = "";
-    return gethostname(own, HOST_NAME_MAX + 1) == 0 &&
-           (is_same_name(name, own) || is_same_name(name, strcat(own, ".local")));
+    if (gethostname(own, HOST_NAME_MAX + 1) != 0)
+    {
+        return false;
+    }
+    bool is_full_name = is_same_name(name, own);
+    strcpy(own + strcspn(own, "."), ".local");
+    return is_full_name || is_same_name(name, own);
 }
 
 // Writes the first address of a family that other machines can reach. Returns false if there is none.

@@ -103,13 +103,23 @@ let private certificates =
             root.Write("/etc/ssl/certs/company.pem", pem)
             root.Serve variables |> ignore)
 
-        overTls "are replaced by SSL_CERT_FILE, also from a .env file" (fun root pem variables ->
-            root.Write("/etc/ssl/certs/ca-certificates.crt", pem)
-            root.Write("/company.pem", otherPem ())
-            root.Write("/.env", "SSL_CERT_FILE=/company.pem\n")
-            Expect.stringContains (root.Fail(variables, [])) "TLS handshake" "the system's CA is not trusted"
+        overTls "can be added with SSL_CERT_FILE, even from a .env file" (fun root pem variables ->
             root.Write("/company.pem", pem)
+            root.Write("/.env", "SSL_CERT_FILE=/company.pem\n")
             root.Serve variables |> ignore)
+
+        for file in [ "/etc/ssl/certs/ca-certificates.crt"; "/etc/pki/tls/certs/ca-bundle.crt" ] do
+            overTls $"in {file} are trusted unless both variables replace them" (fun root pem variables ->
+                root.Write(file, pem)
+                root.Write("/company/ca.pem", otherPem ())
+
+                let bundle, directory =
+                    ("SSL_CERT_FILE", "/company/ca.pem"), ("SSL_CERT_DIR", "/company")
+
+                for variable in [ bundle; directory; "SSL_CERT_FILE", "" ] do
+                    root.Serve(variable :: variables) |> ignore
+
+                Expect.stringContains (root.Fail(bundle :: directory :: variables, [])) "TLS handshake" "with both")
 
         overTls "are named as the remedy on a system that has none" (fun root _ variables ->
             Expect.stringContains (root.Fail(variables, [])) "CA certificates, or set SSL_CERT_FILE" "the error")
