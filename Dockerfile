@@ -8,9 +8,7 @@ WORKDIR /tansu
 COPY . .
 # To use another package feed: docker build --build-arg NUGET_SOURCE=…
 ARG NUGET_SOURCE
-# The image has no use for debug symbols, and the compiler needs the most memory while it writes its output.
-# The analyzers would only add minutes: ./test runs them.
-RUN DEBUG_SYMBOLS=no RunAnalyzers=false ./publish program
+RUN LOW_MEMORY=yes ./publish program
 RUN .ci/image-root /image
 
 FROM scratch
