@@ -15,7 +15,8 @@ from pathlib import Path
 
 from engine import IMAGE, KCAT_IMAGE, REPOSITORY, run, succeeds
 
-MAX_BUILD_BYTES = 3_000_000_000
+# Fly's free builder has 4 GB, and needs some of that for itself.
+MAX_BUILD_BYTES = 3_500_000_000
 BASE_IMAGE = "localhost/base"
 CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 APT_SETTINGS = "/etc/apt/apt.conf.d/99machine"
