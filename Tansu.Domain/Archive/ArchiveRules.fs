@@ -60,7 +60,7 @@ let groupIdleSince (group: Group) =
         && not (GroupKinds.isLasting group)
         && (not group.Offsets.IsEmpty
             || (Group.isForgotten group && group.Transactions.IsEmpty))
-        && group.Offsets.Values |> Seq.forall (fun offset -> offset.RetentionSeconds = 0)
+        && group.Offsets.Values |> Seq.forall (fun offset -> offset.RetentionSeconds <= 0)
     then
         group.Offsets.Values
         |> Seq.map _.CommitTimeMs

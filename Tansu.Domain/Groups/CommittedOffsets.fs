@@ -18,7 +18,7 @@ type CommittedOffset = {
     /// When the offset was committed, in milliseconds since 1970.
     CommitTimeMs: int64
     /// The client's own retention time, from the commit on; 0 for the broker's. Seconds fit into the struct's padding.
-    /// `IdleCommits` uses -1, which also stands for the broker's.
+    /// Version 0.4.0 also stores -1 for the broker's.
     RetentionSeconds: int
 }
 

@@ -34,7 +34,7 @@ type GroupMember = {
     SeenAtEntry: int64
     /// The entry with the member's last OffsetCommit; 0 for none.
     CommitEntry: int64
-    /// The broker that took that OffsetCommit; see `GroupCommit.Broker`, and `IdleCommits` for negative values.
+    /// The broker that took that OffsetCommit; see `GroupCommit.Broker`. Version 0.4.0 may store its complement.
     CommitBroker: int64
 }
 

@@ -18,7 +18,7 @@ module GroupOffsets =
         let isOvertaken (one: GroupMember) =
             one.CommitEntry <> commit.KnownCommitEntry
             && one.CommitBroker <> commit.Broker
-            && one.CommitBroker <> IdleCommits.idleAt commit.Broker
+            && one.CommitBroker <> ~~~commit.Broker
 
         match GroupKinds.commitProblem committer group, group.Members.TryFind commit.MemberId with
         | ValueNone, Some one when isOvertaken one -> ValueSome CommitOvertaken
@@ -53,29 +53,40 @@ module GroupOffsets =
             |> GroupChange.add (eventOf accepted)
             |> GroupChange.decided (OffsetsJudged refusals)
 
-    let private judge (context: GroupContext) (mayRepeat: bool) (commit: GroupCommit) (group: Group) =
+    let private judge (context: GroupContext) (commit: GroupCommit) (group: Group) =
+        let committed accepted =
+            OffsetsCommitted(commit.MemberId, commit.Broker, accepted)
+
         match commitProblem commit group with
         | ValueSome refusal -> GroupChange.refused (GroupRefused refusal)
-        | ValueNone ->
-            let committed accepted =
-                OffsetsCommitted(commit.MemberId, commit.Broker, accepted)
+        | ValueNone -> accept context.Settings context.IsDeleted commit.Offsets committed group
 
-            let decision =
-                accept context.Settings context.IsDeleted commit.Offsets committed group
+    /// The time after a stored commit during which its repetitions are not stored (decision 0073).
+    let private unwrittenMs (settings: GroupSettings) =
+        min 600_000L (settings.OffsetsRetentionMs / 100L)
 
-            match decision.Events with
-            | [| OffsetsCommitted(_, _, offsets) |] when context.Level >= IdleCommits.Level ->
-                if mayRepeat && IdleCommits.isRepetition commit offsets group then
-                    { decision with Decision.Events = IdleCommits.repeat context commit offsets group }
-                elif IdleCommits.isIdleElsewhere commit group then
-                    // Only a client that still waits for this commit retries it.
-                    { Events = [| IdleCommits.moved commit [||] |]; Reply = GroupRefused CommitOvertaken }
-                else
-                    decision
-            | _ -> decision
+    /// Whether a member repeats recent offsets at the same broker. Its first commit at another broker is stored, which
+    /// fences the previous one. A pending offset competes by time, so a commit beside it is new.
+    let private isRepetition (context: GroupContext) (commit: GroupCommit) (group: Group) =
+        let isStored (offset: OffsetToCommit) =
+            match group.Offsets.TryGetValue offset.Partition with
+            | true, stored ->
+                stored.Offset = offset.Offset
+                && stored.LeaderEpoch = offset.LeaderEpoch
+                && stored.Metadata = offset.Metadata
+                && stored.RetentionSeconds = 0
+                && max 0L (context.NowMs - stored.CommitTimeMs) < unwrittenMs context.Settings
+                && not (Group.isUnstable offset.Partition group)
+            | _ -> false
+
+        group.Members.TryFind commit.MemberId
+        |> Option.exists (fun one -> one.CommitBroker = commit.Broker && Array.forall isStored commit.Offsets)
 
     /// Judges an OffsetCommit.
-    let commit (context: GroupContext) (request: GroupCommit) (group: Group) = judge context true request group
+    let commit (context: GroupContext) (request: GroupCommit) (group: Group) =
+        match judge context request group with
+        | decision when isRepetition context request group -> { decision with Decision.Events = [||] }
+        | decision -> decision
 
     /// The first format level that stores the retention time of a commit.
     [<Literal>]
@@ -83,7 +94,7 @@ module GroupOffsets =
 
     /// Judges an OffsetCommit with a retention time, which is rounded up to seconds.
     let commitWithRetention (context: GroupContext) (retentionMs: int64) (request: GroupCommit) (group: Group) =
-        let decision = judge context false request group
+        let decision = judge context request group
 
         let seconds =
             int (min ((max retentionMs 1L - 1L) / 1000L + 1L) (int64 System.Int32.MaxValue))
@@ -195,7 +206,7 @@ module GroupOffsets =
         let isExpired (struct (partition, topic)) =
             match group.Offsets.TryGetValue partition with
             | true, offset ->
-                isOver settings nowMs (offset.CommitTimeMs + IdleCommits.unwrittenMs settings offset) offset
+                isOver settings nowMs (offset.CommitTimeMs + unwrittenMs settings) offset
                 && subscribed.Value |> ValueOption.exists (Set.contains topic >> not)
                 && not (Group.isUnstable partition group)
             | _ -> false

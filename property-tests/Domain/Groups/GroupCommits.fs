@@ -357,11 +357,31 @@ let private repeated =
             let simple = commits (simpleCommit one)
             Expect.isNonEmpty (idle () |> leaves "m1" |> simple |> simple).Events "stored"
 
-        testCase "is stored while older brokers may run"
+        testCase "is stored at another broker, which fences the first one"
         <| fun () ->
-            let world = stable [ "m1" ]
-            let old = { world with Shard = { world.Shard with Level = 3 } }
-            Expect.isNonEmpty (old |> again |> again |> again).Events "stored"
+            let elsewhere = {
+                commitOf "m1" 1 one with
+                    Broker = 77L
+                    KnownCommitEntry = (groupOf (idle ())).Members["m1"].CommitEntry
+            }
+
+            Expect.isNonEmpty (idle () |> commits elsewhere).Events "stored"
+
+        testCase "does not keep its empty group out of the archive, even with the retention of -1 that 0.4.0 stored"
+        <| fun () ->
+            let group = idle () |> leaves "m1" |> groupOf
+
+            for seconds in [ 0; -1 ] do
+                let offsets =
+                    group.Offsets.SetItems [
+                        for KeyValue(key, one) in group.Offsets ->
+                            System.Collections.Generic.KeyValuePair(key, { one with RetentionSeconds = seconds })
+                    ]
+
+                Expect.isLessThan
+                    (ArchiveRules.groupIdleSince { group with Group.Offsets = offsets })
+                    System.Int64.MaxValue
+                    "idle"
 
         testCase "keeps its offset for the whole retention time"
         <| fun () ->
