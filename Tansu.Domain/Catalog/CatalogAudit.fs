@@ -23,7 +23,8 @@ let differences (before: Map<string, string>) (after: Map<string, string>) =
         | _ -> None)
     |> String.concat ", "
 
-let private ofAcl action (pattern: ResourcePattern) (entry: AclEntry) =
+/// The change of an ACL.
+let ofAcl action (pattern: ResourcePattern) (entry: AclEntry) =
     let prefixed =
         if pattern.Pattern = PatternType.Prefixed then
             " (prefix)"
@@ -53,19 +54,22 @@ let private ofUser name (before: ScramUser) (after: ScramUser) =
     |> String.concat ", "
     |> change AuditArea.Security action name
 
+/// The clients of a quota, in words.
+let describeEntity (entity: QuotaEntity) =
+    let part (KeyValue(entityType: string, name)) =
+        match name with
+        | OneName name -> $"{entityType} {name}"
+        | DefaultName -> $"default {entityType}"
+
+    ClientQuota.partsOf entity |> Array.map part |> String.concat ", "
+
 let private ofQuotas (entity: QuotaEntity) before after =
     let texts quotas =
         ClientQuota.named quotas
         |> Array.map (fun quota -> quota.Key, quota.Value.ToString("R", CultureInfo.InvariantCulture))
         |> Map.ofArray
 
-    let part (KeyValue(entityType: string, name)) =
-        match name with
-        | OneName name -> $"{entityType} {name}"
-        | DefaultName -> $"default {entityType}"
-
-    let subject = ClientQuota.partsOf entity |> Array.map part |> String.concat ", "
-    change AuditArea.Security "change quotas" subject (differences (texts before) (texts after))
+    change AuditArea.Security "change quotas" (describeEntity entity) (differences (texts before) (texts after))
 
 let private ofSecurity (before: SecurityState) (event: SecurityEvent) =
     match event with

@@ -6,10 +6,6 @@ module internal Tansu.Domain.HeapBytes
 [<Literal>]
 let MapEntry = 80L
 
-/// An element of an immutable list.
-[<Literal>]
-let ListElement = 48L
-
 /// A string. All empty ones are the same object.
 let ofText (text: string | null) =
     match text with

@@ -20,6 +20,7 @@ let tests =
         Auditing.tests
         Rooms.tests
         Writers.tests
+        LifeCycles.tests
         Laws.tests
         Compacting.tests
         ReplicaAssignments.tests
@@ -30,6 +31,7 @@ let tests =
         GroupRebalances.tests
         GroupSyncs.tests
         GroupCommits.tests
+        GroupRetries.tests
         GroupLaws.tests
         Assignments.tests
         ConsumerHeartbeats.tests
