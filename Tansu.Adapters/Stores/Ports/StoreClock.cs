@@ -6,7 +6,8 @@ namespace Tansu.Adapters.Stores;
 /// </summary>
 /// <remarks>
 /// Use this clock to expire leases and caches, never to delete data: a store whose clock jumps ahead looks the same as
-/// a suspension. Timers are the machine's. See <c>docs/internals/clocks.md</c>.
+/// a suspension. The clock follows the store's foremost server. Timers are the machine's.
+/// <c>docs/internals/clocks.md</c> bounds the error.
 /// </remarks>
 /// <param name="machine">The machine's clocks.</param>
 public sealed class StoreClock(TimeProvider machine) : TimeProvider
@@ -17,13 +18,22 @@ public sealed class StoreClock(TimeProvider machine) : TimeProvider
     /// <summary>Smaller differences come from rounding and latency.</summary>
     private static readonly TimeSpan MinFreeze = TimeSpan.FromSeconds(2);
 
-    /// <summary>The servers of a store may disagree by this much. An earlier time shows a clock reset.</summary>
-    private static readonly TimeSpan MaxServerSkew = TimeSpan.FromSeconds(10);
+    /// <summary>Request signatures allow this skew. A time that is further ahead of a later one was wrong.</summary>
+    private static readonly TimeSpan MaxServerSkew = TimeSpan.FromMinutes(15);
+
+    /// <summary>A server that lags by more could hide a freeze as long as the grace period of trims.</summary>
+    private static readonly TimeSpan HarmlessSkew = TimeSpan.FromSeconds(20);
+
+    /// <summary>The clock follows a server for this long after its last response.</summary>
+    private static readonly TimeSpan Memory = TimeSpan.FromMinutes(10);
 
     private readonly Lock _gate = new();
 
     /// <summary>A timestamp of this clock, and a lower bound of the store's time at that timestamp.</summary>
     private (long Timestamp, DateTimeOffset Time)? _anchor;
+
+    /// <summary>The machine's timestamp of the last response that agreed with the anchor.</summary>
+    private long _agreedAt;
 
     /// <summary>The distance from that lower bound to the upper bound.</summary>
     private TimeSpan _uncertainty;
@@ -77,7 +87,8 @@ public sealed class StoreClock(TimeProvider machine) : TimeProvider
     /// <summary>Records the time in a response. A store calls this before it returns the response's result.</summary>
     /// <param name="sentAt">The result of this clock's <see cref="GetTimestamp"/> before the request was sent.</param>
     /// <param name="storeTime">The store's time while it handled the request, possibly cut to whole seconds.</param>
-    public void Report(long sentAt, DateTimeOffset storeTime)
+    /// <returns>False if the time lags so far that it cannot rule out a freeze.</returns>
+    public bool Report(long sentAt, DateTimeOffset storeTime)
     {
         lock (_gate)
         {
@@ -86,13 +97,15 @@ public sealed class StoreClock(TimeProvider machine) : TimeProvider
             _initialLead ??= Positive(storeTime - machine.GetUtcNow());
 
             // A response that waited in the socket during a freeze is old, but so is its request: it is no reset.
-            if (storeTime - StoreTime is not { } lead || lead + uncertainty < -MaxServerSkew)
+            var lag = StoreTime - storeTime - uncertainty ?? TimeSpan.MaxValue;
+            if (lag > MaxServerSkew || (lag > MinFreeze && machine.GetElapsedTime(_agreedAt) > Memory))
             {
-                _anchor = (now, storeTime);
-                _uncertainty = uncertainty;
-                return;
+                (_anchor, _uncertainty, _agreedAt) = ((now, storeTime), uncertainty, machine.GetTimestamp());
+                return lag == TimeSpan.MaxValue || lag <= HarmlessSkew;
             }
 
+            var lead = -lag - uncertainty;
+            _agreedAt = lag > MinFreeze ? _agreedAt : machine.GetTimestamp();
             if (lead > _uncertainty)
             {
                 Skip(lead - _uncertainty);
@@ -105,6 +118,7 @@ public sealed class StoreClock(TimeProvider machine) : TimeProvider
 
             var upperBound = lead + uncertainty < _uncertainty ? lead + uncertainty : _uncertainty;
             _uncertainty = Positive(upperBound - Positive(lead));
+            return lag <= HarmlessSkew;
         }
     }
 

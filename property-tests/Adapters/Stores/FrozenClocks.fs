@@ -30,7 +30,9 @@ let private clockTests =
             let respond lead =
                 let sentAt = clock.GetTimestamp()
                 machine.Running <- machine.Running + seconds 0.037
+
                 clock.Report(sentAt, start + seconds (floor (machine.Running.TotalSeconds + lead)))
+                |> ignore
 
             body machine clock respond)
 
@@ -64,7 +66,7 @@ let private clockTests =
             respond 0.0
             let sentAt = clock.GetTimestamp()
             respond 7200.0
-            clock.Report(sentAt, start)
+            clock.Report(sentAt, start) |> ignore
             expectAbout clock.WallClockLag 7200.0 "the lag")
 
         clockTest "one wrong date does not hide a later freeze" (fun _ clock respond ->
@@ -79,6 +81,41 @@ let private clockTests =
                 List.iter respond [ 0.0; 5.0 ]
 
             expectAbout (clock.GetElapsedTime(machine.GetTimestamp())) 5.0 "missed")
+
+        testCase "gains at most the servers' skew in ten minutes, and misses at most that much of a freeze"
+        <| fun () ->
+            for seed in 1..300 do
+                let random, machine = Random seed, MachineClocks()
+
+                let clock, skew =
+                    StoreClock machine, [| 0.0; 3.0; 15.0; 120.0; 850.0 |].[random.Next 5]
+
+                let leadShare, pause = random.NextDouble(), [| 0.1; 5.0; 400.0 |].[random.Next 3]
+                let mutable frozen = 0.0
+
+                for turn in 0..500 do
+                    let freeze =
+                        if turn > 0 && random.Next 100 = 0 then
+                            random.NextDouble() * 7200.0
+                        else
+                            0.0
+
+                    let before, ranBefore = clock.GetTimestamp(), machine.Running
+                    frozen <- frozen + freeze
+                    machine.Running <- machine.Running + seconds (random.NextDouble() * pause)
+                    let sentAt = clock.GetTimestamp()
+                    let lead = if random.NextDouble() < leadShare then skew else 0.0
+                    let date = start + seconds (floor (machine.Running.TotalSeconds + frozen + lead))
+                    machine.Running <- machine.Running + seconds (random.NextDouble() * 0.2)
+                    clock.Report(sentAt, date) |> ignore
+                    let gain = (clock.GetElapsedTime 0L - machine.Running).TotalSeconds - frozen
+
+                    let seen =
+                        (clock.GetElapsedTime before - (machine.Running - ranBefore)).TotalSeconds
+
+                    let bound = (skew + 2.0) * (1.0 + machine.Running.TotalMinutes / 10.0)
+                    Expect.isLessThanOrEqual gain bound $"the gain with seed {seed}"
+                    Expect.isGreaterThanOrEqual seen (freeze - skew - 3.0) $"the freeze with seed {seed}"
     ]
 
 /// The network between the frozen broker and its store.

@@ -66,7 +66,7 @@ type private Scene() =
         store.OnEnded.Invoke(StoreRequestKind.Append, took |> Option.map seconds |> Option.toNullable)
 
     member this.StoreReportsTime() =
-        storeClock.Report(storeClock.GetTimestamp(), world.Now)
+        storeClock.Report(storeClock.GetTimestamp(), world.Now) |> ignore
         this.StoreTook(Some 0.0)
 
     member _.Run(time: float) =

@@ -69,6 +69,8 @@ let tests =
 
                 for storeHours, expected in [ 0.0, 0.0; 20.0, 20.0; 1000.0, 30.0 ] do
                     storeClock.Report(storeClock.GetTimestamp(), DateTimeOffset.UtcNow.AddHours storeHours)
+                    |> ignore
+
                     let! _ = append peer (partition 0) 1
                     Expect.equal (hoursAhead writer.replica.Current.TimeMs) expected "the entry's lead in hours"
             })

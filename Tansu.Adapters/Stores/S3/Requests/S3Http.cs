@@ -30,7 +30,7 @@ internal sealed class S3Http : DelegatingHandler
     /// <summary>Receives the time of each response.</summary>
     public required StoreClock Clock { get; init; }
 
-    /// <summary>The number of responses without a Date header that reported a success or a missing object.</summary>
+    /// <summary>The number of responses that reported a result without a usable Date header.</summary>
     public long UndatedResponses => Interlocked.Read(ref _undatedResponses);
 
     /// <summary>Receives lines that an operator should know about the server.</summary>
@@ -110,10 +110,13 @@ internal sealed class S3Http : DelegatingHandler
         return response;
     }
 
-    /// <inheritdoc cref="StoreClock.Report"/>
+    /// <summary>Gives the time of a response to <see cref="Clock"/>.</summary>
     public void Report(long sentAt, DateTimeOffset storeTime)
     {
-        Clock.Report(sentAt, storeTime);
+        if (!Clock.Report(sentAt, storeTime))
+        {
+            Interlocked.Increment(ref _undatedResponses);
+        }
 
         // Keep the last time, not the highest: one wrong date must not end all later grace periods.
         Interlocked.Exchange(ref _storeTimeTicks, storeTime.UtcTicks);

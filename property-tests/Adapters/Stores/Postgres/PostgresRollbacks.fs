@@ -70,7 +70,7 @@ let private expectAllRejected url operations (lose: unit -> Task<unit>) =
 
         for (name, operation: IStore -> IEventLog -> Task), (store, log) in Seq.zip operations readers do
             do! expectRollback name (fun () -> operation store log)
-            Expect.isTrue store.RolledBack.IsFaulted $"the broker is told after: {name}"
+            Expect.isTrue store.Lost.IsFaulted $"the broker is told after: {name}"
             do! store.DisposeAsync()
 
         let! heads = readAllHeads current 0L
@@ -185,7 +185,10 @@ let private reportsTime =
 
             for request in [ (fun log -> appendNext log 3L); (fun log -> expectHeads log 4L 3L) ] do
                 let clock = StoreClock TimeProvider.System
+
                 clock.Report(clock.GetTimestamp(), DateTimeOffset.UtcNow.AddHours -2.0)
+                |> ignore
+
                 let before = clock.GetTimestamp()
 
                 use! store =
