@@ -14,11 +14,8 @@ internal enum Attempt
     /// <summary>Another broker created the entry. Its events have been applied.</summary>
     Theirs,
 
-    /// <summary>The store has no room for the entry. The submitters have been told.</summary>
-    Refused,
-
-    /// <summary>The entry was trimmed, and may have been ours.</summary>
-    Undecidable,
+    /// <summary>The store has no room, or the outcome can no longer be known. The submitters have been told.</summary>
+    Failed,
 }
 
 /// <summary>Writes the entry of a round to the store, and finds out whose entry the store has taken.</summary>
@@ -37,12 +34,12 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
     /// <summary>Encodes a head. A head that cannot be stored fails its commands, and the replica goes on.</summary>
     /// <returns>The failure for the commands; null if the head is good.</returns>
     public Exception? Encode(
-        CommitId commitId, long nowMs, Round<TState, TCommand, TEvent, TReply> round, out ReadOnlyMemory<byte> head)
+        CommitId commitId, Round<TState, TCommand, TEvent, TReply> round, out ReadOnlyMemory<byte> head)
     {
         try
         {
             head = codec.EncodeEntry(
-                commitId, fold.Current.CommitId, nowMs, round.Events, round.State, options.Peers?.Self.Address);
+                commitId, fold.Current.CommitId, round.TimeMs, round.Events, round.State, options.Peers?.Self.Address);
         }
         catch (KafkaFormatException tooLong)
         {
@@ -125,14 +122,23 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
                 // The entry was created and trimmed meanwhile. If one of our attempts may have created it, the outcome
                 // can no longer be known.
                 await fold.CatchUpAsync(stopping);
-                return isInDoubt ? Attempt.Undecidable : Attempt.Theirs;
+                if (!isInDoubt)
+                {
+                    return Attempt.Theirs;
+                }
+
+                measures.AddUndecidable();
+                round.Fail(new TimeoutException(
+                    $"The outcome of entry {number} of log {log.Name} can no longer be determined."));
+                return Attempt.Failed;
             }
             catch (StoreUnavailableException unavailable)
             {
                 if (room.IsOver(unavailable, isInDoubt))
                 {
                     round.Refuse(unavailable);
-                    return Attempt.Refused;
+                    await Task.Delay(options.RoomPause, options.TimeProvider, stopping);
+                    return Attempt.Failed;
                 }
 
                 options.OnTrouble?.Invoke(

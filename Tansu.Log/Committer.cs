@@ -1,6 +1,6 @@
-using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
@@ -11,6 +11,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
     CommandRouter<TState, TCommand, TEvent, TReply>? router,
     EndReader<TState, TCommand, TEvent, TReply> reader,
     Waiting<TCommand, TReply> waiting,
+    ParkedCommands<TState, TCommand, TEvent, TReply> parked,
     DataObjectUploader uploader,
     Turn turn,
     CommitMeasures measures,
@@ -18,16 +19,8 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
     CancellationToken stopping)
     where TState : class
 {
-    private const int ParallelLoads = 32;
-
-    /// <summary>The longest time for which reads of stored state delay a round.</summary>
-    private const int LoadTimeoutSeconds = 5;
-
     private long _commitNumber;
     private long _checkedPeerMs;
-
-    /// <summary>Reads the parts of the state that are in the store; null if the log has none.</summary>
-    public IStateLoader<TState, TCommand, TEvent>? Loader { get; set; }
 
     /// <summary>
     /// Decides the round on the newest state and appends its entry, again after each conflict, until the entry is in
@@ -36,36 +29,45 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
     public async Task CommitAsync(Round<TState, TCommand, TEvent, TReply> round)
     {
         var backoff = options.Backoff(options.MaxConflictBackoff);
-        var isAtEnd = !options.IsShared;
-        foreach (var content in round.DataObjects)
+        while (await DecideAsync(round) is var (commitId, head))
         {
-            // The upload is complete; awaiting it rethrows a refusal by the store.
-            Invariant.Require(content.Upload.IsCompleted, "a round waits for no upload");
-            await content.Upload;
-        }
+            var (begun, order, written) = (options.TimeProvider.GetTimestamp(), ReadOrder.Next(), round.Written());
+            var inline = written.Find(static payload => payload.DataObject is null);
+            var appending = appender.AppendAsync(fold.Current.EntryNumber + 1, commitId, head, round, written);
+            router?.Writing.Preview(head, inline);
+            var attempt = await appending;
+            if (attempt == Attempt.Ours)
+            {
+                Publish(round, commitId, begun, head.Length);
+                reader.Prove(order);
+                options.EntrySize.Note(inline.Length, options.TimeProvider.GetElapsedTime(begun));
+                waiting.Returning.NoteAnswered(round.Decided, turn.UsualCommit);
+                Reply(round, head, inline);
+                NoteCommit(round, begun, head.Length + written.Sum(static payload => (long)payload.Length));
+            }
 
-        TState? loadedFor = null;
-        while (true)
-        {
-            var known = fold.Current;
-            await RenewObjectsAsync(round, known);
-            TimeOutAfterFreeze(round);
-            round.RefuseWithoutRoom(options.Room.Disk);
-            if (!round.IsFence && router is not null && router.TryHandOver(round.Commands))
+            if (attempt != Attempt.Theirs || !NoteConflict(round))
             {
                 return;
             }
 
-            if (!ReferenceEquals(loadedFor, known.State) && round.BeginLoad(Loader, known.State) is { } lacking)
+            if (router is null || !await router.AwaitWriterAsync(stopping))
             {
-                loadedFor = known.State;
-                await LoadAsync(round, known.State, lacking);
-                continue;
+                await ShrinkAsync(round, inline);
+                await backoff.WaitAsync(stopping);
             }
+        }
+    }
 
+    /// <summary>Decides a round and encodes its entry; null if the round has ended without an entry.</summary>
+    private async ValueTask<(CommitId Id, ReadOnlyMemory<byte> Head)?> DecideAsync(
+        Round<TState, TCommand, TEvent, TReply> round)
+    {
+        while (await AdmitAsync(round))
+        {
+            var (known, peerMs) = (fold.Current, options.StoreClock is null ? 0 : options.Disruptions?.PeerTimeMs ?? 0);
             var nowMs = fold.NowMs;
-            if (options is { Disruptions.PeerTimeMs: var peerMs, StoreClock: { } storeClock }
-                && peerMs - nowMs > PeerClocks.MinLagMs)
+            if (ClockLag.isBehindPeer(nowMs, peerMs))
             {
                 if (_checkedPeerMs != peerMs)
                 {
@@ -75,115 +77,62 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
                     continue;
                 }
 
-                // With the time of a frozen clock, the peers' producers would expire as soon as that clock is set.
-                // One clock alone may be wrong, so go only as far as both the peer and the store have come.
-                nowMs = Math.Clamp(storeClock.StoreTime?.ToUnixTimeMilliseconds() ?? 0, nowMs, peerMs);
+                nowMs = ClockLag.entryTime(nowMs, peerMs, options.StoreClock!.StoreTime?.ToUnixTimeMilliseconds() ?? 0);
             }
 
-            round.Decide(known.State, known.EntryNumber + 1, nowMs, options.StateBudget);
+            round.Decide(known.State, known.EntryNumber + 1, nowMs, options.StateBudget, parked.Loader);
             if (round.Events.Count == 0 && !round.IsFence)
             {
                 // Read to the log's end before refusing a command: a refusal must be true of the newest state. Once is
                 // enough, however many entries others append meanwhile.
-                if (!isAtEnd)
+                var mustRead = options.IsShared && !round.HasReadEnd;
+                round.HasReadEnd = true;
+                if (mustRead && await fold.CatchUpAsync(stopping))
                 {
-                    isAtEnd = true;
-                    if (await fold.CatchUpAsync(stopping))
-                    {
-                        continue;
-                    }
+                    continue;
                 }
 
-                Release(round, head: default, payload: default);
-                return;
+                Reply(round, head: default, payload: default);
+                break;
             }
 
             var commitId = new CommitId(fold.Self, ++_commitNumber);
-            if (appender.Encode(commitId, nowMs, round, out var head) is { } problem)
+            if (appender.Encode(commitId, round, out var head) is not { } problem)
             {
-                if (round.TryHalve(out var first, out var second))
-                {
-                    await CommitAsync(first);
-                    await CommitAsync(second);
-                }
-                else
-                {
-                    round.Fail(problem);
-                }
-
-                return;
+                return (commitId, head);
             }
 
-            var begun = options.TimeProvider.GetTimestamp();
-            var order = ReadOrder.Next();
-            var written = round.Written();
-            var inline = written.Find(static payload => payload.DataObject is null);
-            var appending = appender.AppendAsync(known.EntryNumber + 1, commitId, head, round, written);
-            router?.Writing.Preview(head, inline);
-            switch (await appending)
+            if (round.SecondHalf() is not { } rest)
             {
-                case Attempt.Ours:
-                    Publish(round, commitId, nowMs, begun, head.Length);
-                    reader.Prove(order);
-                    options.EntrySize.Note(inline.Length, options.TimeProvider.GetElapsedTime(begun));
-                    waiting.Returning.NoteAnswered(round.Decided, turn.UsualCommit);
-                    Release(round, head, inline);
-                    turn.Won();
-                    var bytes = head.Length + written.Sum(static payload => (long)payload.Length);
-                    Measure(round, options.TimeProvider.GetElapsedTime(begun), bytes);
-                    return;
-                case Attempt.Refused:
-                    await Task.Delay(options.RoomPause, options.TimeProvider, stopping);
-                    return;
-                case Attempt.Undecidable:
-                    measures.AddUndecidable();
-                    round.Fail(new TimeoutException(
-                        $"The outcome of entry {known.EntryNumber + 1} of log {fold.LogName} can no longer be "
-                        + "determined."));
-                    return;
-                default:
-                    turn.Lost();
-                    measures.AddConflict();
-                    if (round.IsFence)
-                    {
-                        return;
-                    }
-
-                    if (router is null || !await router.AwaitWriterAsync(stopping))
-                    {
-                        await ShrinkAsync(round, inline);
-                        await backoff.WaitAsync(stopping);
-                    }
-
-                    break;
+                round.Fail(problem);
+                break;
             }
+
+            parked.Postpone(round, rest);
         }
+
+        return null;
     }
 
-    /// <summary>Reads the stored state that commands need. Refuses those whose state is unreadable.</summary>
-    private async Task LoadAsync(
-        Round<TState, TCommand, TEvent, TReply> round, TState state, List<PendingCommand<TCommand, TReply>> lacking)
+    /// <summary>Leaves the commands in a round that this broker can decide now. False if there are none.</summary>
+    private async ValueTask<bool> AdmitAsync(Round<TState, TCommand, TEvent, TReply> round)
     {
-        using var late = new CancellationTokenSource(TimeSpan.FromSeconds(LoadTimeoutSeconds), options.TimeProvider);
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(late.Token, stopping);
-        var loads = new Task<TEvent[]>[lacking.Count];
-        await Lanes.ForEachAsync(Enumerable.Range(0, loads.Length), ParallelLoads, async index =>
+        await RenewObjectsAsync(round);
+        TimeOutAfterFreeze(round);
+        round.RefuseWithoutRoom(options.Room.Disk);
+        if (round.IsFence)
         {
-            loads[index] = Loader!.LoadAsync(state, lacking[index].Command, deadline.Token);
-            await loads[index].Settled();
-        });
-        foreach (var (pending, load) in lacking.Zip(loads))
-        {
-            try
-            {
-                round.NoteLoaded(pending, await load);
-            }
-            catch (StoreUnavailableException unreadable)
-            {
-                // The round still reads to the log's end, so a retry does not use deleted objects of an old state.
-                pending.Refuse(unreadable);
-            }
+            return true;
         }
+
+        if (router is not null && router.TryHandOver(round.Commands))
+        {
+            parked.FollowRound();
+            return false;
+        }
+
+        parked.Park(round, fold.Current.State);
+        return round.Commands.Count > 0;
     }
 
     /// <summary>Uploads the large payload of an entry that lost a race, so that the next try is quick.</summary>
@@ -216,15 +165,14 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
     }
 
     /// <summary>Makes the state after a round the current one, since its entry is in the store.</summary>
-    private void Publish(
-        Round<TState, TCommand, TEvent, TReply> round, CommitId commitId, long nowMs, long begun, int headLength)
+    private void Publish(Round<TState, TCommand, TEvent, TReply> round, CommitId commitId, long begun, int headLength)
     {
         var known = fold.Current;
         var number = known.EntryNumber + 1;
-        var published = new Published<TState>(round.State, number, nowMs)
+        var published = new Published<TState>(round.State, number, round.TimeMs)
         {
             CommitId = commitId,
-            Lineage = Lineages.append(new(commitId.WriterNonce, number, nowMs), known.Lineage),
+            Lineage = Lineages.append(new(commitId.WriterNonce, number, round.TimeMs), known.Lineage),
             Size = known.Size + round.Growth,
         };
         fold.ProvenEnd.Note(begun, number);
@@ -233,16 +181,16 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
     }
 
     /// <summary>Releases the replies of a round. Other brokers come first, since their way is longer.</summary>
-    private void Release(
-        Round<TState, TCommand, TEvent, TReply> round, ReadOnlyMemory<byte> head, WrittenPayload payload)
+    private void Reply(Round<TState, TCommand, TEvent, TReply> round, ReadOnlyMemory<byte> head, WrittenPayload payload)
     {
         router?.Push(round, head, payload);
         round.Release(isHere: waiting.Signal.IsOnLentThread);
     }
 
-    private void Measure(Round<TState, TCommand, TEvent, TReply> round, TimeSpan elapsed, long bytes)
+    private void NoteCommit(Round<TState, TCommand, TEvent, TReply> round, long begun, long bytes)
     {
-        measures.AddCommit(elapsed, bytes, round.Commands.Count);
+        turn.Won();
+        measures.AddCommit(options.TimeProvider.GetElapsedTime(begun), bytes, round.Commands.Count);
         if (options.Room.Succeeded(bytes))
         {
             options.OnNotice?.Invoke("the store has free space again");
@@ -251,24 +199,34 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
         round.MeasureWaits(measures, options.TimeProvider);
     }
 
+    /// <summary>Returns whether the round still needs an entry. Any broker's entry is a fence.</summary>
+    private bool NoteConflict(Round<TState, TCommand, TEvent, TReply> round)
+    {
+        turn.Lost();
+        measures.AddConflict();
+        return !round.IsFence;
+    }
+
     /// <summary>
     /// Uploads data objects again that another broker may have deleted as garbage. This relies on no clock: a broker
     /// commits the age of its garbage before it deletes any. An append that is based on an older state is therefore a
     /// conflict.
     /// </summary>
-    private async Task RenewObjectsAsync(Round<TState, TCommand, TEvent, TReply> round, Published<TState> known)
+    private async Task RenewObjectsAsync(Round<TState, TCommand, TEvent, TReply> round)
     {
         foreach (var content in round.DataObjects)
         {
-            if (content.NamedAtMs >= fold.Decider.ObjectsSinceMs(known.State))
+            // The upload is complete; awaiting it rethrows a refusal by the store.
+            Invariant.Require(content.Upload.IsCompleted, "a round waits for no upload");
+            await content.Upload;
+            if (content.NamedAtMs >= fold.Decider.ObjectsSinceMs(fold.Current.State))
             {
                 continue;
             }
 
-            if (content.IsOfAnotherBroker)
+            if (content.IsOnlyNamed)
             {
-                // Only the broker that has the bytes can upload them again, so return its commands.
-                ((ForwardedCommand<TCommand, TReply>)round.FirstOf(content)).Session.End();
+                round.Commands.FindAll(one => one.DataObject == content).ForEach(static one => one.Return());
                 continue;
             }
 

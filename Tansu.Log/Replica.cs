@@ -12,7 +12,8 @@ namespace Tansu.Log;
 /// </summary>
 /// <remarks>
 /// <para>Any thread may use <see cref="SubmitAsync"/>, <see cref="CatchUpAsync(TimeSpan)"/>, <see cref="Follow"/> and
-/// <see cref="Current"/>. Commands of one thread are decided in the order in which it submitted them.</para>
+/// <see cref="Current"/>. Commands of one thread are decided in the order in which it submitted them, but unrelated
+/// commands overtake one that waits for stored state.</para>
 /// <para>The code of a replica never names the thread pool, so that a simulation can run many replicas on its own
 /// scheduler. Hence there is no <c>ConfigureAwait(false)</c>.</para>
 /// <para>The loop ends when the replica is stopped, or for good with <see cref="StoreRefusedException"/>: see
@@ -27,7 +28,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     private readonly Waiting<TCommand, TReply> _waiting;
     private readonly ReplicaLoop<TState, TCommand, TEvent, TReply> _loop;
     private readonly EndReader<TState, TCommand, TEvent, TReply> _reader;
-    private readonly Committer<TState, TCommand, TEvent, TReply> _committer;
+    private readonly ParkedCommands<TState, TCommand, TEvent, TReply> _parked;
     private readonly Turn _turn;
     private readonly CancellationTokenSource _stopping;
     private bool _isDisposed;
@@ -62,9 +63,10 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
 
         var appender = new Appender<TState, TCommand, TEvent, TReply>(
             log, blobs, entries, observer, _fold, _turn, Measures, options, stopping);
-        _committer = new Committer<TState, TCommand, TEvent, TReply>(
-            _fold, appender, links?.Router, _reader, _waiting, uploader, _turn, Measures, options, stopping);
-        _loop = new(_fold, _committer, links, _reader, _waiting, _turn, options, stopping);
+        _parked = new(options, _waiting.Signal);
+        var committer = new Committer<TState, TCommand, TEvent, TReply>(
+            _fold, appender, links?.Router, _reader, _waiting, _parked, uploader, _turn, Measures, options, stopping);
+        _loop = new(_fold, committer, links, _reader, _waiting, _parked, _turn, options, stopping);
     }
 
     /// <summary>The newest state that this replica knows the store to hold.</summary>
@@ -207,7 +209,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     }
 
     /// <summary>Sets the reader of the state's stored parts. Call it before the first command.</summary>
-    internal void LoadWith(IStateLoader<TState, TCommand, TEvent> loader) => _committer.Loader = loader;
+    internal void LoadWith(IStateLoader<TState, TCommand, TEvent> loader) => _parked.Loader = loader;
 
     /// <summary>The reply to a command without payload in the known state, which may be old. Changes nothing.</summary>
     internal TReply Preview(TCommand command) =>
@@ -259,8 +261,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
             await _log.ReadHeadsAsync(Current.EntryNumber, 1, late.Token);
             return true;
         }
-        catch (Exception failure) when (failure is EntryMissingException or StoreUnavailableException
-            or StoreRefusedException or OperationCanceledException or ObjectDisposedException)
+        catch (Exception failure) when (failure is StoreException or OperationCanceledException or ObjectDisposedException)
         {
             return failure is EntryMissingException;
         }

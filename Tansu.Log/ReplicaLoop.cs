@@ -10,6 +10,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
     LogLinks<TState, TCommand, TEvent, TReply>? links,
     EndReader<TState, TCommand, TEvent, TReply> reader,
     Waiting<TCommand, TReply> waiting,
+    ParkedCommands<TState, TCommand, TEvent, TReply> parked,
     Turn turn,
     ReplicaOptions options,
     CancellationToken stopping)
@@ -31,7 +32,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
     private bool IsAwaiting => reader.IsBusy || links is { IsBusy: true };
 
     /// <summary>Whether commands wait for the loop, whether they can go on yet or not.</summary>
-    private bool HasCommands => waiting.Commands.Count > 0 || links is { Router.HasCommands: true };
+    private bool HasCommands => waiting.Commands.Count > 0 || parked.IsDue || links is { Router.HasCommands: true };
 
     /// <summary>Begins to look out for other brokers, once the log is read.</summary>
     public void NoteRead()
@@ -92,7 +93,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
                     continue;
                 }
 
-                if (waiting.IsDrained && !IsAwaiting)
+                if (waiting.IsDrained && parked.IsEmpty && !IsAwaiting)
                 {
                     return;
                 }
@@ -116,12 +117,11 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
                 }
 
                 var rest = writer is null && lastCommit is { } last ? RestAfter(last) : TimeSpan.Zero;
-                if (rest <= TimeSpan.Zero && Take(writer) is { Count: > 0 } commands)
+                if (rest <= TimeSpan.Zero && (round = Take(writer)) is not null)
                 {
                     lastCommit = writer is null ? clock.GetTimestamp() : lastCommit;
                     turn.Begin();
                     waiting.Returning.NoteBegun();
-                    round = new Round<TState, TCommand, TEvent, TReply>(fold.Decider, commands);
                     await committer.CommitAsync(round);
                     round = null;
                     waiting.Followers.Committed(HasCompany);
@@ -158,6 +158,7 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
                 ? new TimeoutException($"The broker stopped before the outcome in log {fold.LogName} was known.")
                 : failure;
             round?.Fail(reason);
+            parked.Take().ForEach(pending => pending.GiveUp(reason));
             catchUps?.ForEach(caughtUp => caughtUp.Fail(reason));
             links?.Fail(reason);
             waiting.Commands.Fail(reason);
@@ -181,8 +182,15 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
         return interval > TimeSpan.Zero ? interval : waiting.Returning.Rest();
     }
 
-    private List<PendingCommand<TCommand, TReply>> Take(Peer? writer) =>
-        links is null ? waiting.Commands.Take() : links.Router.Take(writer);
+    /// <summary>Takes the next round; null if no command can go on.</summary>
+    private Round<TState, TCommand, TEvent, TReply>? Take(Peer? writer)
+    {
+        var isDue = parked.IsDue;
+        var commands = isDue ? [] : links is null ? waiting.Commands.Take() : links.Router.Take(writer);
+        return !isDue && commands.Count == 0 ? null
+            : parked.IsEmpty ? new(fold.Decider, commands)
+            : new(fold.Decider, [.. parked.Take(), .. commands]) { HasParked = true };
+    }
 
     /// <summary>Waits until somebody needs the log, and reads it; false if the replica is stopped before.</summary>
     private async Task<bool> ReadAtFirstUseAsync(Func<Func<Task>, CancellationToken, Task> checkAsync)

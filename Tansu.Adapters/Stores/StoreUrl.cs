@@ -2,6 +2,9 @@ using Tansu.Codec.Platform;
 
 namespace Tansu.Adapters.Stores;
 
+/// <summary>Opens the store of a URL, as <see cref="StoreUrl.OpenAsync"/> does.</summary>
+public delegate Task<IStore> StoreOpener(string url, StoreOptions options, CancellationToken cancellationToken);
+
 /// <summary>Chooses and opens a store by its URL (<c>--storage-engine</c>).</summary>
 public static class StoreUrl
 {

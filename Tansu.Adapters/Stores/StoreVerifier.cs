@@ -191,7 +191,7 @@ public static class StoreVerifier
                 },
                 cancellationToken).ConfigureAwait(false);
         }
-        catch (Exception failure) when (failure is StoreUnavailableException or StoreRefusedException or ObjectDisposedException or OperationCanceledException)
+        catch (Exception failure) when (failure is StoreException or ObjectDisposedException or OperationCanceledException)
         {
             // A few small objects stay behind. The result of the check still counts.
         }

@@ -54,7 +54,7 @@ internal static class CatalogCalls
                 ? new AlteredResult(Errors.Of(reply.refusal.Value), Errors.Describe(reply.refusal.Value))
                 : new AlteredResult(ErrorCode.None, null);
         }
-        catch (Exception failure) when (FailureOf(failure) is { } known)
+        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Admin) is { } known)
         {
             return new AlteredResult(known.Error, known.Message);
         }
@@ -79,24 +79,11 @@ internal static class CatalogCalls
         {
             return Array.ConvertAll(await ask(), ToOutcome);
         }
-        catch (Exception failure) when (FailureOf(failure) is { } known)
+        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Admin) is { } known)
         {
-            var failed = new TopicOutcome[count];
-            Array.Fill(failed, known);
-            return failed;
+            return [.. Enumerable.Repeat(new TopicOutcome(null, known.Error, known.Message), count)];
         }
     }
-
-    /// <summary>The outcome of a failure of the store; null for other exceptions.</summary>
-    public static TopicOutcome? FailureOf(Exception failure) => failure switch
-    {
-        TimeoutException => new TopicOutcome(null, ErrorCode.RequestTimedOut, null),
-
-        // Kafka's controller answers the same for too many records in a batch.
-        EntryTooLargeException or StateFullException or ReadOnlyStoreException => new TopicOutcome(null, ErrorCode.PolicyViolation, failure.Message),
-        StoreRefusedException or StoreUnavailableException => new TopicOutcome(null, ErrorCode.KafkaStorageError, null),
-        _ => null,
-    };
 
     private static TopicOutcome ToOutcome(TopicReply reply) => reply switch
     {

@@ -66,13 +66,9 @@ internal static class CoordinatorCalls
         {
             return await ask();
         }
-        catch (ReadOnlyStoreException)
+        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Coordinator) is var (error, _))
         {
-            return ErrorCode.PolicyViolation;
-        }
-        catch (Exception failure) when (Errors.IsStoreAway(failure))
-        {
-            return CoordinatorAccess.NotNow;
+            return error;
         }
         catch (EntryTooLargeException)
         {

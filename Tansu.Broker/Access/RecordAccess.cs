@@ -8,6 +8,7 @@ using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Domain.Writers;
 using Tansu.Engine;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Schemas;
@@ -128,13 +129,9 @@ internal sealed class RecordAccess(
         return 0;
     }
 
-    /// <summary>
-    /// The clock lag above which a batch must not be appended. Once the clock is set, its LogAppendTime would be due
-    /// for retention, or its producer would expire and a retry become a duplicate.
-    /// </summary>
-    public long HarmfulLagMs(TopicSettings configs, bool isSequenced) => Math.Min(
-        configs.UsesLogAppendTime ? configs.HarmfulLagMs : long.MaxValue,
-        isSequenced ? ProducerIdExpirationMs / 2 : long.MaxValue);
+    /// <inheritdoc cref="ClockLag.harmfulMs"/>
+    public long HarmfulLagMs(TopicSettings configs, bool isSequenced) =>
+        ClockLag.harmfulMs(configs.AppendTimeRetentionMs, isSequenced ? ProducerIdExpirationMs : -1);
 
     /// <summary>Reads the store's time and the catalog's end. False if the store did not respond in time.</summary>
     public async Task<bool> TryCheckClockAsync(TimeSpan timeout)

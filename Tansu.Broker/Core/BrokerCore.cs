@@ -84,7 +84,7 @@ internal sealed class BrokerCore(
     public string StoreDescription { get; init; } = "memory";
 
     /// <summary>The store, if it is on S3 or Azure, which charge for requests.</summary>
-    public S3Store? Bucket { get; init; }
+    public IStore? Bucket { get; init; }
 
     /// <summary>The requests to the store and their times; null if they are not measured.</summary>
     public StoreMeasures? StoreMeasures { get; init; }
@@ -97,6 +97,9 @@ internal sealed class BrokerCore(
 
     /// <summary>The clients that need other settings on a slow store.</summary>
     public ClientAdvice Advice { get; } = new(log, timeProvider);
+
+    /// <summary>The offset commits that clients may retry, also after the broker has reopened the cluster.</summary>
+    public CommitRetries CommitRetries { get; init; } = new(timeProvider);
 
     /// <summary>Looks up topics.</summary>
     public TopicDirectory Topics { get; } = new(cluster, settings.CatchUpTimeout);

@@ -532,7 +532,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
                 {
                     records = await found.ReadAsync(partition.FetchOffset, EndOf(found.State), limits, Lease, cancellationToken);
                 }
-                catch (Exception missing) when (missing is EntryMissingException or BlobMissingException)
+                catch (MissingException)
                 {
                     // The state was old, and its objects may have been deleted. The newest state names their
                     // replacements.
@@ -561,10 +561,10 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
                 Records = records,
             };
         }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is TimeoutException)
+        catch (Exception failure) when (failure is StoreException or TimeoutException)
         {
             _isStoreAway |= failure is StoreUnavailableException;
-            if (failure is EntryMissingException or BlobMissingException)
+            if (failure is MissingException)
             {
                 found.Shard.Reader.CountDamage();
             }

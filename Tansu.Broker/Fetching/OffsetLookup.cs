@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine;
@@ -130,7 +131,7 @@ internal static class OffsetLookup
                 return header.MaxTimestamp;
             }
         }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is RecordFormatException)
+        catch (Exception failure) when (failure is StoreException or RecordFormatException)
         {
             // The client mainly wants to know that the batch is stored.
         }

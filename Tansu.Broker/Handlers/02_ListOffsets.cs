@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Broker.Access;
 using Tansu.Broker.Fetching;
 using Tansu.Broker.Requests;
@@ -132,7 +133,7 @@ internal sealed class ListOffsetsHandler(TopicAccess broker) : Handler<ListOffse
             answer.Timestamp = found.TimestampMs;
             answer.LeaderEpoch = found.Offset >= 0 ? broker.LeaderEpoch : LeaderEpochs.Unknown;
         }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is RecordFormatException)
+        catch (Exception failure) when (failure is StoreException or RecordFormatException)
         {
             broker.Log.Warning("Cannot look up offsets of {Topic}-{Partition}: {Reason:l}", topic.Name, wanted.PartitionIndex, failure.Message);
             answer.ErrorCode = ErrorCode.KafkaStorageError;

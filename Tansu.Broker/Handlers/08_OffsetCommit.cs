@@ -1,5 +1,6 @@
 using Tansu.Broker.Access;
 using Tansu.Broker.Advice;
+using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -11,7 +12,8 @@ namespace Tansu.Broker.Handlers;
 /// OffsetCommit (API key 8). Version 5 dropped the retention time, 6 brought leader epochs, 7 static members, 8
 /// flexible encoding, 9 new errors for the groups of KIP-848, 10 topic ids.
 /// </summary>
-internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess topicAccess, CommitWatches watches)
+internal sealed class OffsetCommitHandler(
+    GroupAccess groupAccess, TopicAccess topicAccess, CommitWatches watches, CommitRetries retries)
     : Handler<OffsetCommitRequest, OffsetCommitResponse>
 {
     private const short FirstVersionWithTopicIds = 10;
@@ -68,18 +70,24 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
         }
 
         var begun = context.Connection.TimeProvider.GetTimestamp();
+        var offsets = retries.Arrive(request.GroupId, request.MemberId, batch.Offsets);
         var committing = CoordinatorCalls.AskGroupAsync(
             () => shard.Groups.CommitAsync(
                 request.GroupId,
                 request.MemberId,
                 request.GroupInstanceId,
                 request.GenerationIdOrMemberEpoch,
-                [.. batch.Offsets],
+                offsets,
                 request.RetentionTimeMs,
                 groupAccess.Settings.CoordinatorTimeout),
             tooLarge: ErrorCode.InvalidCommitOffsetSize);
         submitted?.TrySetResult();
         var (reply, error) = await committing;
+
+        // Java's consumer never retries an asynchronous commit, so a lower offset from it is a seek.
+        var mayBeRetried = error is CoordinatorAccess.NotNow or ErrorCode.CoordinatorLoadInProgress
+            && ClientFamilies.Of(context) is not (ClientFamily.Java or ClientFamily.Streams);
+        retries.Finish(request.GroupId, request.MemberId, batch.Offsets, mayBeRetried);
         watches.Note(context, request, begun);
         if (error == ErrorCode.GroupIdNotFound && context.Version < FirstVersionWithGroupIdNotFound)
         {

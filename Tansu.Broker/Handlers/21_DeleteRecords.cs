@@ -112,14 +112,9 @@ internal sealed class DeleteRecordsHandler(TopicAccess broker) : Handler<DeleteR
                 }
             }
         }
-        catch (Exception failure) when (Errors.IsStoreAway(failure))
+        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Records) is var (error, _))
         {
-            foreach (var (_, result) in part)
-            {
-                result.ErrorCode = failure is TimeoutException ? ErrorCode.RequestTimedOut
-                    : failure is ReadOnlyStoreException ? ErrorCode.PolicyViolation
-                    : ErrorCode.KafkaStorageError;
-            }
+            part.ForEach(item => item.Result.ErrorCode = error);
         }
     }
 }

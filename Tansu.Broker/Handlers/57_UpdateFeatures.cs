@@ -81,7 +81,7 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
 
             return result;
         }
-        catch (Exception failure) when (CatalogCalls.FailureOf(failure) is { } known)
+        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Admin) is { } known)
         {
             return new AlteredResult(known.Error, "The upgrade has started. Brokers will complete it when the store accepts writes again.");
         }

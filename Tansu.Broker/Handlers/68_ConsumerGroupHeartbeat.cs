@@ -51,17 +51,9 @@ internal sealed class ConsumerGroupHeartbeatHandler(GroupAccess groupAccess, Sub
         {
             return Check(context, request) ?? await AskAsync(context, request, shard, known.ProgressEntry);
         }
-        catch (ReadOnlyStoreException)
+        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Heartbeat) is var (error, message))
         {
-            return Refuse(ErrorCode.InvalidRequest, ReadOnlyStoreException.Reason);
-        }
-        catch (Exception failure) when (Errors.IsStoreAway(failure))
-        {
-            return Refuse(CoordinatorAccess.NotNow, (failure as StateFullException)?.Message);
-        }
-        catch (EntryTooLargeException)
-        {
-            return Refuse(ErrorCode.InvalidRequest, "The group's subscriptions or assignment exceed the maximum log entry size. Split the group.");
+            return Refuse(error, message);
         }
     }
 

@@ -72,17 +72,9 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
                 ? await AnswerAsync(context, request, answered.streams, shard)
                 : Refuse(((GroupReply.GroupRefused)reply).refusal);
         }
-        catch (ReadOnlyStoreException)
+        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Heartbeat) is var (error, message))
         {
-            return Refuse(ErrorCode.InvalidRequest, ReadOnlyStoreException.Reason);
-        }
-        catch (Exception failure) when (Errors.IsStoreAway(failure))
-        {
-            return Refuse(CoordinatorAccess.NotNow, (failure as StateFullException)?.Message);
-        }
-        catch (EntryTooLargeException)
-        {
-            return Refuse(ErrorCode.InvalidRequest, "The group's topology or assignment exceeds the maximum log entry size. Split the application.");
+            return Refuse(error, message);
         }
     }
 

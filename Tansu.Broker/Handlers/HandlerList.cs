@@ -36,7 +36,7 @@ internal static class HandlerList
             new FetchHandler(records, cluster),
             new ListOffsetsHandler(topics),
             new MetadataHandler(topics, cluster, watches),
-            new OffsetCommitHandler(groups, topics, new CommitWatches(broker.Advice, watches.IsStoreSlow)),
+            new OffsetCommitHandler(groups, topics, new(broker.Advice, watches.IsStoreSlow), broker.CommitRetries),
             new OffsetFetchHandler(groups, topics),
             new FindCoordinatorHandler(cluster),
             new JoinGroupHandler(groups),

@@ -1,6 +1,7 @@
 using Serilog;
 using Tansu.CommandLine;
 using Tansu.Engine;
+using Tansu.Log;
 
 namespace Tansu.Broker.Network;
 
@@ -20,6 +21,9 @@ internal class KafkaListeners(ConnectionOptions options, ILogger log) : IClientC
 
     /// <inheritdoc cref="NetworkResources.Budget"/>
     public RequestBudget Budget => _resources.Budget;
+
+    /// <inheritdoc cref="ConnectionOptions.Disruptions"/>
+    public Disruptions? Disruptions => options.Disruptions;
 
     /// <summary>The open connections of all listeners.</summary>
     internal IEnumerable<Connection> Connections => _all.SelectMany(static listener => listener.Connections);

@@ -66,7 +66,7 @@ internal sealed class DumpWork
             throw OperationRefusal.Of(ErrorCode.OffsetOutOfRange, missing.Message);
         }
         catch (Exception failure) when (!context.ClientGone.IsCancellationRequested && failure
-            is StoreUnavailableException or StoreRefusedException or TimeoutException or OperationCanceledException)
+            is StoreException or TimeoutException or OperationCanceledException)
         {
             // A store's own words may name its user or access key, so only the log gets them.
             access.Log.Warning("Cannot read the store for a dump: {Reason:l}", failure.Message);

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Broker.Access;
 using Tansu.Broker.Core;
 using Tansu.Broker.Fetching;
@@ -80,7 +81,7 @@ internal static class LagWork
                 found.Offset < 0 ? 0 : found.TimestampMs < 0 ? -1 : Math.Max(0, nowMs - found.TimestampMs);
         }
         catch (Exception failure) when (
-            RecordsReader.IsFailure(failure) || failure is RecordFormatException or OperationCanceledException)
+            failure is StoreException or RecordFormatException or OperationCanceledException)
         {
             // The age stays unknown, and the lag in records is still shown.
         }

@@ -99,16 +99,11 @@ internal sealed class CopyPlan(RecordAccess broker, RequestContext context, bool
                 (answer.ErrorCode, answer.ErrorMessage) = (Errors.Of(reply.refusal!), Errors.Describe(reply.refusal!));
             }
         }
-        catch (ReadOnlyStoreException)
+        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Records) is { } known)
         {
-            (answer.ErrorCode, answer.ErrorMessage) = (ErrorCode.PolicyViolation, ReadOnlyStoreException.Reason);
-        }
-        catch (Exception failure) when (Errors.IsStoreAway(failure))
-        {
-            // The outcome is unknown, so the store may still read the batches in this request's frame.
+            // The outcome may be unknown, so the store may still read the batches in this request's frame.
             context.AbandonFrame();
-            answer.ErrorCode = failure is TimeoutException ? ErrorCode.RequestTimedOut : ErrorCode.KafkaStorageError;
-            answer.ErrorMessage = (failure as StateFullException)?.Message;
+            (answer.ErrorCode, answer.ErrorMessage) = known;
         }
     }
 

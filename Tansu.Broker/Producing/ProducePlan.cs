@@ -132,13 +132,9 @@ internal sealed class ProducePlan(
         {
             await _transaction!.EnterAsync(timeout);
         }
-        catch (TimeoutException)
+        catch (Exception failed) when (Errors.Of(failed, ApiFamily.Records) is var (error, _))
         {
-            failure = ErrorCode.RequestTimedOut;
-        }
-        catch (Exception refused) when (refused is StoreRefusedException or StoreUnavailableException)
-        {
-            failure = ErrorCode.KafkaStorageError;
+            failure = error;
         }
 
         foreach (var part in _parts)
@@ -502,19 +498,9 @@ internal sealed class ProducePlan(
 
             return true;
         }
-        catch (TimeoutException)
+        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Records) is var (error, message))
         {
-            part.RefuseAll(ErrorCode.RequestTimedOut);
-            return false;
-        }
-        catch (ReadOnlyStoreException)
-        {
-            part.RefuseAll(ErrorCode.PolicyViolation, ReadOnlyStoreException.Reason);
-            return false;
-        }
-        catch (Exception refused) when (refused is StoreRefusedException or StoreUnavailableException)
-        {
-            part.RefuseAll(ErrorCode.KafkaStorageError, (refused as StateFullException)?.Message);
+            part.RefuseAll(error, message);
             return false;
         }
     }

@@ -53,7 +53,7 @@ internal sealed record SchemaCheck(
             }
         }
         catch (Exception failure) when (failure is OperationCanceledException or TimeoutException
-            or StoreUnavailableException or StoreRefusedException or SchemaException)
+            or StoreException or SchemaException)
         {
             var isLate = failure is OperationCanceledException or TimeoutException;
             all[done].Answer.ErrorMessage = isLate

@@ -2,18 +2,48 @@ using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.Domain;
+using Tansu.Log;
 
 namespace Tansu.Broker.Requests;
 
-/// <summary>Turns refusals into Kafka's error codes.</summary>
+/// <summary>The APIs whose clients expect the same error codes when the store fails.</summary>
+internal enum ApiFamily
+{
+    Records,
+    Admin,
+    Coordinator,
+
+    /// <summary>The heartbeats of KIP-848 and KIP-1071, whose clients show the message of INVALID_REQUEST.</summary>
+    Heartbeat,
+}
+
+/// <summary>Turns refusals and failures into Kafka's error codes.</summary>
 internal static class Errors
 {
     /// <summary>The explanation of THROTTLING_QUOTA_EXCEEDED.</summary>
     public const string QuotaExceeded = "The throttling quota has been exceeded.";
 
+    private const string GroupTooLarge =
+        "The group's subscriptions, topology or assignment exceed the maximum log entry size. Split the group.";
+
     /// <summary>Whether a failure means that the store does not answer.</summary>
-    public static bool IsStoreAway(Exception failure) =>
-        failure is TimeoutException or StoreRefusedException or StoreUnavailableException;
+    public static bool IsStoreAway(Exception failure) => failure is TimeoutException or StoreException;
+
+    /// <summary>The error of a failed command or read; null for a bug. A store's own text may have secrets.</summary>
+    public static (ErrorCode Error, string? Message)? Of(Exception failure, ApiFamily api) => (failure, api) switch
+    {
+        (ReadOnlyStoreException, ApiFamily.Heartbeat) => (ErrorCode.InvalidRequest, failure.Message),
+        (EntryTooLargeException, ApiFamily.Heartbeat) => (ErrorCode.InvalidRequest, GroupTooLarge),
+        (ReadOnlyStoreException, _) => (ErrorCode.PolicyViolation, failure.Message),
+
+        // Kafka's controller answers the same for too many records in a batch.
+        (EntryTooLargeException or StateFullException, ApiFamily.Admin) => (ErrorCode.PolicyViolation, failure.Message),
+        (TimeoutException or StoreException, ApiFamily.Coordinator or ApiFamily.Heartbeat) =>
+            (ErrorCode.CoordinatorNotAvailable, (failure as StateFullException)?.Message),
+        (TimeoutException, _) => (ErrorCode.RequestTimedOut, null),
+        (StoreException, _) => (ErrorCode.KafkaStorageError, (failure as StateFullException)?.Message),
+        _ => null,
+    };
 
     /// <summary>The error code of a refusal.</summary>
     public static ErrorCode Of(Refusal refusal) => refusal.Tag switch

@@ -29,10 +29,8 @@ internal sealed class TopicSettings
         var cleanup = CleanupModule.ofConfigs(configs);
         _isCompacted = cleanup.Compacts;
         DeletesRecords = cleanup.Deletes;
-        HarmfulLagMs = cleanup is { Deletes: true, RetentionMs: >= 0 }
-            ? Math.Clamp(cleanup.RetentionMs / 2, 60_000, 3_600_000)
-            : long.MaxValue;
         UsesLogAppendTime = TopicConfig.effective("message.timestamp.type", configs) == "LogAppendTime";
+        AppendTimeRetentionMs = UsesLogAppendTime && cleanup.Deletes ? cleanup.RetentionMs : -1;
         Compression = TopicConfig.effective("compression.type", configs) switch
         {
             "uncompressed" => new(CompressionCodec.None),
@@ -56,8 +54,8 @@ internal sealed class TopicSettings
     /// <summary>Whether records get the broker's time instead of the producer's.</summary>
     public bool UsesLogAppendTime { get; }
 
-    /// <summary>A LogAppendTime that lags by more than this would noticeably shorten the retention.</summary>
-    public long HarmfulLagMs { get; }
+    /// <summary>The retention time if it counts from LogAppendTime; otherwise -1.</summary>
+    public long AppendTimeRetentionMs { get; }
 
     /// <summary>Whether old records may be deleted (<c>cleanup.policy</c> has <c>delete</c>).</summary>
     public bool DeletesRecords { get; }

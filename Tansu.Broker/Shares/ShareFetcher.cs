@@ -210,7 +210,7 @@ internal sealed class ShareFetcher(
                     var offset = await StartOffsetAsync(source, cancellationToken);
                     begun.Add(session.Shares.BeginAsync(session.GroupId, source.Key, offset));
                 }
-                catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is Codec.Records.RecordFormatException)
+                catch (Exception failure) when (failure is StoreException or Codec.Records.RecordFormatException)
                 {
                     await FailAsync(source, failure);
                 }
@@ -308,7 +308,7 @@ internal sealed class ShareFetcher(
         {
             return false;
         }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure))
+        catch (StoreException failure)
         {
             await FailAsync(source, failure);
             return false;
@@ -342,7 +342,7 @@ internal sealed class ShareFetcher(
     private async Task FailAsync(Source source, Exception failure)
     {
         broker.Log.Warning("Cannot read {Topic}-{Partition} for a share group: {Reason:l}", source.Topic, source.Key.Partition, failure.Message);
-        if (failure is EntryMissingException or BlobMissingException)
+        if (failure is MissingException)
         {
             // The state was old. The next fetch finds the objects that have replaced these.
             await broker.CatchUpAsync(TimeSpan.Zero, [source.Shard]);

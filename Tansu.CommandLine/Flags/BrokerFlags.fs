@@ -564,7 +564,7 @@ let Apply =
         "--apply"
         (Kind.text "file")
         (Unset "not set")
-        "A YAML or JSON file with topics, ACLs and quotas. The broker creates the missing ones before it reports ready."
+        "A YAML or JSON file with topics, ACLs and quotas. The broker creates the new ones before it reports ready."
     |> explained "See [topics from a file](../guides/topics-from-a-file.md)."
 
 let AutoCreateTopics =

@@ -33,6 +33,8 @@ type StoreSight =
     | Away
     /// The store has no cluster that can be read.
     | Absent
+    /// The second store rejects the look. It may hold the cluster, and only an operator can make it readable.
+    | Unreadable
     /// The store has a cluster.
     | Seen of facts: StoreFacts
 
@@ -46,6 +48,8 @@ type Whereabouts =
     | Copied = 2
     /// The location cannot be read.
     | Unverified = 3
+    /// The operator has confirmed a move with `--store-moved-from`. A copy on another machine looks `Moved` too.
+    | Confirmed = -1
 
 /// The next step of a starting broker that has two stores.
 type StoreStep =
@@ -177,9 +181,10 @@ module PairMachine =
         && ((other.CatalogRole = StoreRole.Promoting && other.OtherStoreId = own.OwnStoreId)
             || (ofOwn.IsEmpty && not ofOther.IsEmpty))
 
-    /// Makes the promotions of `other` count as those of a copy, because `own` has recorded another partner. A standby
-    /// that was detached, replaced or refilled may be promoted by a command that cannot read that record.
-    let disown (own: StoreFacts) (other: StoreFacts) =
+    /// Whether `recognize` needs the partner that `own` has recorded.
+    let mayFence (own: StoreFacts) (other: StoreFacts) = isOpen own && isSuperseded own other
+
+    let private disown (own: StoreFacts) (other: StoreFacts) =
         let later = snd (sinceCommon own other)
         let shared = List.take (other.Failovers.Length - later.Length) other.Failovers
 
@@ -192,6 +197,14 @@ module PairMachine =
                     else
                         other.OtherStoreId
         }
+
+    /// Makes the promotions of `other` count as those of a copy if `own` has recorded another partner. A standby that
+    /// was detached, replaced or refilled may be promoted by a command that cannot read that record.
+    let recognize (partnerId: Nullable<Guid>) (own: StoreFacts) (other: StoreFacts) =
+        if mayFence own other && partnerId.HasValue && partnerId.Value <> other.OwnStoreId then
+            disown own other
+        else
+            other
 
     /// Whether the other store has the cluster now. `own` has the last known facts of a store that is unreachable.
     let hasTakenOver (own: StoreFacts) (other: StoreFacts) =
@@ -247,7 +260,7 @@ module PairMachine =
         | StoreSight.Absent, StoreSight.Absent -> StoreStep.UseFirst
         | StoreSight.Away, _
         | _, StoreSight.Away -> StoreStep.Wait
-        | (StoreSight.Absent | StoreSight.Seen _), (StoreSight.Absent | StoreSight.Seen _) -> StoreStep.Refuse
+        | (StoreSight.Absent | StoreSight.Unreadable | StoreSight.Seen _), _ -> StoreStep.Refuse
 
     /// Whether a step relies on the two stores being partners, so that `confine` needs their whereabouts.
     let joinsStores (step: StoreStep) =
@@ -257,7 +270,7 @@ module PairMachine =
     let confine (step: StoreStep) (first: Whereabouts) (second: Whereabouts) =
         match first, second with
         | _ when not (joinsStores step) -> step
-        | (Whereabouts.Here | Whereabouts.Moved), (Whereabouts.Here | Whereabouts.Moved)
+        | _ when max first second <= Whereabouts.Moved -> step
         | Whereabouts.Copied, Whereabouts.Copied -> step
         | _ -> StoreStep.RefuseCopy
 
@@ -274,6 +287,7 @@ module PairMachine =
         | _ when place = Whereabouts.Unverified -> FollowStep.RejectUnverified
         | StoreRole.Following when isNew -> FollowStep.Copy
         | _ when isPromotedCopy source target -> FollowStep.RejectCopy
+        | StoreRole.Open when isSuperseded target source && place = Whereabouts.Moved -> FollowStep.RejectUnverified
         | _ when isSuperseded target source -> FollowStep.FenceTarget
         | _ when source.Failovers <> target.Failovers -> FollowStep.RejectDiverged
         // The source was restored from a snapshot that predates a switchover.

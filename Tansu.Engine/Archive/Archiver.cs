@@ -15,7 +15,7 @@ namespace Tansu.Engine.Archive;
 /// <param name="replica">The replica of the shard's log.</param>
 /// <param name="reader">The shard's reader.</param>
 /// <param name="runs">Reads runs.</param>
-/// <param name="blobs">The store's objects.</param>
+/// <param name="blobs">The log store's objects, which are available whenever the log is.</param>
 /// <param name="settings">The expiration times.</param>
 /// <param name="limitsOf">Returns the limits, given whether memory is short; null to archive nothing.</param>
 /// <param name="options">The clock and the store's timeout.</param>
@@ -118,7 +118,7 @@ internal sealed class Archiver(
                 writer.Add(row);
             }
         }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure))
+        catch (StoreException failure)
         {
             options.OnNotice?.Invoke($"Merging the archive of {reader.LogName} will be retried: {failure.Message}");
             return;
@@ -148,7 +148,7 @@ internal sealed class Archiver(
             {
                 earlier = replaced is [var last] ? await reader.Index.ReadAbortedAsync(last, token) : [];
             }
-            catch (Exception failure) when (RecordsReader.IsFailure(failure))
+            catch (StoreException)
             {
                 // An unreadable page stays as it is, and must not keep newer transactions in memory.
                 replaced = [];

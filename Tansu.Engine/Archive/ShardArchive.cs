@@ -15,6 +15,8 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 /// </summary>
 public sealed class ShardArchive : IStateLoader<ShardState, ShardCommand, ShardEvent>
 {
+    private static readonly TimeSpan RecallTimeout = TimeSpan.FromSeconds(5);
+
     private readonly ShardReplica _replica;
     private readonly RunReader _runs;
     private readonly ShardSettings _settings;
@@ -88,31 +90,19 @@ public sealed class ShardArchive : IStateLoader<ShardState, ShardCommand, ShardE
                 }
             }
         }
-        catch (Exception failure) when (!visiting.IsFaulted && RecordsReader.IsFailure(failure))
+        catch (Exception failure) when (!visiting.IsFaulted && failure is StoreException)
         {
             throw Unreadable(failure);
         }
     }
 
-    bool IStateLoader<ShardState, ShardCommand, ShardEvent>.MustLoad(ShardState state, ShardCommand command) =>
-        state.Archive.Length > 0 && ArchiveLookup.missing(state, command).Length > 0;
-
     bool IStateLoader<ShardState, ShardCommand, ShardEvent>.Evicts(ShardCommand command) => command.IsChangeArchive;
 
-    async Task<ShardEvent[]> IStateLoader<ShardState, ShardCommand, ShardEvent>.LoadAsync(
-        ShardState state, ShardCommand command, CancellationToken deadline)
-    {
-        var events = new List<ShardEvent>();
-        foreach (var key in ArchiveLookup.missing(state, command))
-        {
-            if (await FindAsync(state, key, _replica.NowMs, deadline) is { } row)
-            {
-                events.Add(ShardEvent.NewRecalled(row));
-            }
-        }
-
-        return [.. events];
-    }
+    StateLoad<ShardEvent>? IStateLoader<ShardState, ShardCommand, ShardEvent>.Load(
+        ShardState state, ShardCommand command, StateLoad<ShardEvent>? earlier) =>
+        state.Archive.Length == 0 || ArchiveLookup.missing(state, command) is not [_, ..] keys ? null
+        : earlier?.Source == state.Archive && keys.SequenceEqual(earlier.Keys) ? earlier
+        : new(state.Archive, keys, RecallAsync(state, keys));
 
     /// <summary>Finds a group as it was in a state at a time; null if it did not exist.</summary>
     internal async ValueTask<Group?> FindGroupAsync(ShardState state, string groupId, long timeMs)
@@ -120,6 +110,21 @@ public sealed class ShardArchive : IStateLoader<ShardState, ShardCommand, ShardE
         var group = state.Groups.GetValueOrDefault(groupId)
             ?? (await FindAsync(state, ArchiveKey.NewOfGroup(groupId), timeMs) as ArchiveRow.OfGroup)?.group;
         return group is null || GroupModule.isForgotten(group) ? null : group;
+    }
+
+    private async Task<ShardEvent[]> RecallAsync(ShardState state, ArchiveKey[] keys)
+    {
+        using var deadline = new CancellationTokenSource(RecallTimeout, _options.TimeProvider);
+        var events = new List<ShardEvent>();
+        foreach (var key in keys)
+        {
+            if (await FindAsync(state, key, _replica.NowMs, deadline.Token) is { } row)
+            {
+                events.Add(ShardEvent.NewRecalled(row));
+            }
+        }
+
+        return [.. events];
     }
 
     private async ValueTask<ArchiveRow?> FindAsync(ShardState state, ArchiveKey key, long timeMs)
@@ -143,7 +148,7 @@ public sealed class ShardArchive : IStateLoader<ShardState, ShardCommand, ShardE
                 ? Unexpired(found, row, timeMs)
                 : null;
         }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is OperationCanceledException)
+        catch (Exception failure) when (failure is StoreException or OperationCanceledException)
         {
             throw Unreadable(failure);
         }

@@ -49,7 +49,7 @@ internal sealed record Salvage(byte[] Before, OffsetSpan? Lost, byte[] After)
 
     /// <summary>Whether a read has failed because the bytes are damaged or missing.</summary>
     public static bool IsLoss(Exception failure) =>
-        failure is BlobMissingException or EntryMissingException or StoreRefusedException { IsDamage: true };
+        failure is MissingException or StoreRefusedException { IsDamage: true };
 
     /// <summary>Finds the intact batches in a chunk's stored bytes.</summary>
     public static Salvage Of(Chunk chunk, byte[] bytes)

@@ -364,7 +364,7 @@ public sealed class Cluster : IAsyncDisposable
     public static async Task CheckRegionsAsync(
         IStore store, ClusterOptions options, Task<Cluster> opening, CancellationToken cancellationToken)
     {
-        if (options is not { Rack: { } rack, IsReadOnly: false } || store is not IScratchLogs || store.Marks is null)
+        if (options is not { Rack: { } rack, IsReadOnly: false } || !store.Limits.NeedsVerification)
         {
             return;
         }

@@ -149,7 +149,7 @@ internal sealed class ShardOpener(
         {
             GroupRecords = new GroupRecords(observer.Deletions, index, identity.ShardCount),
             Archive = archive,
-            Archiver = new Archiver(replica, reader, runs, store.Blobs, _settings, ArchiveLimitsOf, options),
+            Archiver = new Archiver(replica, reader, runs, store.FirstBlobs, _settings, ArchiveLimitsOf, options),
             Observer = observer,
         };
     }

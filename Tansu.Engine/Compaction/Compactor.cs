@@ -213,7 +213,7 @@ public sealed class Compactor
         {
             await work(scope);
         }
-        catch (Exception missing) when (missing is EntryMissingException or BlobMissingException)
+        catch (MissingException)
         {
             // Another broker has compacted the same chunks, and their objects are deleted. The next pass begins with
             // the newer state.

@@ -228,7 +228,7 @@ internal sealed class LogGuard : IDisposable
                 Volatile.Write(ref _marked, number);
             }
         }
-        catch (Exception failure) when (failure is StoreUnavailableException or StoreRefusedException
+        catch (Exception failure) when (failure is StoreException
             or EntryMissingException or ObjectDisposedException or OperationCanceledException)
         {
             // The replica, the collector or the next start meets the same failure, and reports it.

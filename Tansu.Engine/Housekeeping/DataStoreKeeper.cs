@@ -8,8 +8,8 @@ using Tansu.Log;
 namespace Tansu.Engine.Housekeeping;
 
 /// <summary>
-/// Keeps the first of two stores small. Moves its objects to the data store, and has producers refused while too many
-/// records wait there (<c>--data-store-backlog</c>). Each shard has an equal share of that limit.
+/// Keeps the first of two stores small. Moves its objects to the data store, except the archive, and has producers
+/// refused while too many records wait there (<c>--data-store-backlog</c>). Each shard has an equal share of that limit.
 /// </summary>
 public sealed class DataStoreKeeper
 {
@@ -87,12 +87,15 @@ public sealed class DataStoreKeeper
         Invariant.Require(_turn.IsTaken, "objects move only in the turn of a pass");
 
         // Leave the newest objects: consumers at other brokers read them soon, and the first store is faster.
-        var before = clock.GetUtcNow() - pause;
+        var (before, runs) = (clock.GetUtcNow() - pause, RunsOf(shard));
         var (begun, objects, bytes, isLeft) = (clock.GetTimestamp(), 0, 0L, true);
         while (isLeft && clock.GetElapsedTime(begun) < pause)
         {
             var moved = await both.MoveAsync(
-                DataObjectName.Prefix(name), before, _limits.MemoryBytes, cancellationToken);
+                DataObjectName.Prefix(name),
+                found => found.LastModified < before && !runs.ContainsKey(found.Name),
+                _limits.MemoryBytes,
+                cancellationToken);
             (objects, bytes, isLeft) = (objects + moved.Objects, bytes + moved.Bytes, moved.Objects > 0);
         }
 
@@ -106,6 +109,12 @@ public sealed class DataStoreKeeper
         if (isLeft)
         {
             shard.Compactor.OnBacklog?.Invoke();
+        }
+
+        // Version 0.4.0, a restore or a standby's follower may have put runs into the data store.
+        if (runs.Count > 0)
+        {
+            await both.CopyBackAsync(DataObjectName.Prefix(name), runs, cancellationToken);
         }
     }
 
@@ -138,14 +147,19 @@ public sealed class DataStoreKeeper
         }
     }
 
+    /// <summary>The archive's objects with their lengths. Producers and groups need them during an outage.</summary>
+    private static Dictionary<string, int> RunsOf(ClusterShard shard) =>
+        shard.Replica.Current.State.Archive.ToDictionary(static run => run.Index.ObjectName, RunCodec.LengthOf);
+
     /// <summary>Older objects do not count: a cluster that has just gained its data store may have terabytes.</summary>
     private async Task<long> NewObjectBytesAsync(ClusterShard shard)
     {
         var (bytes, prefix) = (0L, DataObjectName.Prefix(ClusterShard.LogName(shard.Index)));
+        var runs = RunsOf(shard);
         await foreach (var found in _first.ListAsync(prefix, _turn.Stopping))
         {
             _sinceMs ??= await FindSinceAsync();
-            bytes += DataObjectName.TimeOf(found.Name) >= _sinceMs ? found.Length : 0;
+            bytes += DataObjectName.TimeOf(found.Name) >= _sinceMs && !runs.ContainsKey(found.Name) ? found.Length : 0;
         }
 
         return bytes;

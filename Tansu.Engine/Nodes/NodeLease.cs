@@ -94,7 +94,7 @@ internal sealed class NodeLease
                     id => _catalog.SubmitAsync(CatalogCommand.NewDeregisterNode(id), timeout / 2)));
             }
         }
-        catch (Exception failure) when (failure is TimeoutException or StoreUnavailableException or StoreRefusedException)
+        catch (Exception failure) when (failure is TimeoutException or StoreException)
         {
             // Other nodes notice when the lease ends.
         }

@@ -58,15 +58,6 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// <summary>Counts a read that found damage, or that missed something which the newest state needs.</summary>
     public void CountDamage() => Interlocked.Increment(ref _damagedReads);
 
-    /// <summary>
-    /// Whether an exception means that records cannot be read: one of those that <c>ReadAsync</c> documents.
-    /// </summary>
-    public static bool IsFailure(Exception exception) => exception
-        is StoreUnavailableException
-        or StoreRefusedException
-        or EntryMissingException
-        or BlobMissingException;
-
     /// <summary>Reads batches up to the high watermark, into memory that the caller may keep.</summary>
     public async ValueTask<RecordBytes> ReadAsync(
         Partition partition,
@@ -181,7 +172,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
                     {
                         break;
                     }
-                    catch (Exception failure) when (total > 0 && IsFailure(failure))
+                    catch (Exception failure) when (total > 0 && failure is StoreException)
                     {
                         // The next read begins here, and reports the failure.
                         break;

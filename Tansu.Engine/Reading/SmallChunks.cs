@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 
@@ -60,7 +61,7 @@ public sealed class SmallChunks
                 await Task.WhenAll(ranges.Select(static range => range.LoadAsync()));
             }
         }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure))
+        catch (StoreException)
         {
             // The fetch reads the remaining chunks by themselves, and reports failures for their partitions.
         }

@@ -4,9 +4,6 @@ using Tansu.Domain;
 
 namespace Tansu.Engine.Restoring;
 
-/// <summary>Opens the store of a URL, as <see cref="StoreUrl.OpenAsync"/> does.</summary>
-public delegate Task<IStore> StoreOpener(string url, StoreOptions options, CancellationToken cancellationToken);
-
 /// <summary>
 /// Another cluster's stores, opened beside its brokers: the source of a copy, or the parent of a fork. Nothing is
 /// written there but holds.

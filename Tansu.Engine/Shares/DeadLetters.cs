@@ -177,7 +177,7 @@ internal sealed class DeadLetters(
                 {
                     await ReadAsync(offset);
                 }
-                catch (Exception failure) when (failure is EntryMissingException or BlobMissingException)
+                catch (MissingException)
                 {
                     await shard.Replica.CatchUpAsync(timeout);
                     var again = ReadAsync(offset);

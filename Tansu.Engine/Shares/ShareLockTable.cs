@@ -29,7 +29,7 @@ internal sealed class ShareLockTable(ShareOptions options)
 
     /// <summary>Whether a failure means that the store does not answer, or takes no such entry.</summary>
     public static bool IsAway(Exception failure) =>
-        failure is TimeoutException or StoreUnavailableException or StoreRefusedException or EntryTooLargeException;
+        failure is TimeoutException or StoreException or EntryTooLargeException;
 
     /// <summary>The stored progress in a partition; null if there is none.</summary>
     public SharePartition? Find(string groupId, TopicPartition key) =>

@@ -333,7 +333,7 @@ public sealed partial class StandbyKeeper
             {
                 return await step();
             }
-            catch (Exception gone) when (gone is EntryMissingException or BlobMissingException)
+            catch (MissingException gone)
             {
                 throw new StoreUnavailableException($"the standby cannot catch up: {gone.Message}", gone);
             }

@@ -142,9 +142,8 @@ internal sealed class StandbySession : IAsyncDisposable
             return;
         }
 
-        var first = (store as TwoStores)?.First ?? store;
-        await (first.Limits.NeedsVerification
-            ? StoreVerifier.CheckAsync(first, options.Patience, token)
+        await (store.Limits.NeedsVerification
+            ? StoreVerifier.CheckAsync(store.First, options.Patience, token)
             : Task.CompletedTask);
         var identity = ClusterIdentity.Propose(of.ClusterId, of.ShardCount, StandbyRules.Level, options.TimeProvider);
         (identity.CreatedAtMs, identity.CopyOf, identity.StoreId) = (of.CreatedAtMs, of.CopyOf, RandomGuid.Next());

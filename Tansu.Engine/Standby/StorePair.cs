@@ -30,8 +30,8 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
     /// </summary>
     internal StoreFacts? Facts { get; init; }
 
-    /// <summary>Whether the other store was promoted after it had stopped being the standby.</summary>
-    private bool IsOtherDisowned { get; init; }
+    /// <summary>The partner that the own store had recorded, if the choice needed it.</summary>
+    private Guid? PartnerId { get; init; }
 
     /// <summary>Finds the open one of a broker's two stores. Finishes a switch that a crash has interrupted.</summary>
     /// <param name="first">The store of <c>--storage-engine</c>.</param>
@@ -45,7 +45,7 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         var (begun, wasRefused) = (first.Clock.GetTimestamp(), false);
         while (true)
         {
-            var (step, facts, words, disowning) = await LookAtBothAsync(first, second, cancellationToken);
+            var (step, facts, words, partnerId) = await LookAtBothAsync(first, second, cancellationToken);
             var pair = step is StoreStep.UseFirst or StoreStep.FinishToFirst ? new(first, second)
                 : new StorePair(second, first);
             var problem =
@@ -53,10 +53,8 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
                 + "other.";
             switch (step)
             {
-                case StoreStep.UseSecond when disowning is not null:
-                    return new(first, second) { Facts = disowning, IsOtherDisowned = true };
                 case StoreStep.UseFirst or StoreStep.UseSecond:
-                    return pair with { Facts = facts };
+                    return pair with { Facts = facts, PartnerId = step == StoreStep.UseFirst ? partnerId : null };
                 case StoreStep.Refuse or StoreStep.RefuseDiverged when !wasRefused:
                     // Another broker may have created the cluster and its standby between the two looks.
                     wasRefused = true;
@@ -108,13 +106,10 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
     /// <summary>Looks whether the other store has the cluster now. Without own facts, any open store has.</summary>
     internal async Task<bool> HasOtherTakenOverAsync(StoreFacts? own, CancellationToken cancellationToken)
     {
-        if (IsOtherDisowned)
-        {
-            return false;
-        }
-
         var other = (await Other.LookAsync(readsAll: false, cancellationToken)).Facts;
-        return own is null ? other.CatalogRole == StoreRole.Open : PairMachine.hasTakenOver(own, other);
+        return own is null
+            ? other.CatalogRole == StoreRole.Open
+            : PairMachine.hasTakenOver(own, PairMachine.recognize(PartnerId, own, other));
     }
 
     /// <summary>Returns true when the standby is open for this cluster, or fails after a short time.</summary>
@@ -154,7 +149,7 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
             var options = new FollowOptions(FinishingBytes) { TimeProvider = closed.Clock };
             await new Switchover(new Follower(new(source, target, options), lookAsync: null)).FinishAsync(token);
         }
-        catch (Exception failure) when (failure is RestoreException or EntryMissingException or BlobMissingException)
+        catch (Exception failure) when (failure is RestoreException or MissingException)
         {
             throw new StoreUnavailableException(
                 $"the switchover cannot finish: {failure.Message} `tansu promote {closed.Name}` makes the old store "
@@ -163,29 +158,29 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         }
     }
 
-    /// <summary>The last result has the first store's facts if it disowns the second one's promotion.</summary>
-    private static async Task<(StoreStep, StoreFacts? OfChosen, string Words, StoreFacts? Disowning)> LookAtBothAsync(
+    private static async Task<(StoreStep, StoreFacts? OfChosen, string Words, Guid? PartnerId)> LookAtBothAsync(
         StorePlace first, StorePlace second, CancellationToken cancellationToken)
     {
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         var (one, other) = (LookAsync(first, false, ending.Token), LookAsync(second, true, ending.Token));
         await Task.WhenAny(one, other);
-        var isUsable = Choose() is StoreStep.UseFirst or StoreStep.UseSecond;
+        var isUsable = Choose(Of(one, first), Of(other, second)) is StoreStep.UseFirst or StoreStep.UseSecond;
         var patience = isUsable ? OtherPatience : Timeout.InfiniteTimeSpan;
         await Task.WhenAll(one, other).WaitAsync(patience, first.Clock, cancellationToken).Settled();
-        var needsOperator = Of(other, second).IsUnreadable && !Of(one, first).Sight.IsAway;
-        var step = Choose();
-        step = step == StoreStep.Wait && needsOperator ? StoreStep.Refuse : step;
-        var chosen = (step == StoreStep.UseFirst ? Of(one, first) : Of(other, second)).Sight as StoreSight.Seen;
-        var words = $"{Of(one, first).Words}; {Of(other, second).Words}";
         var (firstLook, secondLook) = (Of(one, first), Of(other, second));
         await ending.CancelAsync();
         cancellationToken.ThrowIfCancellationRequested();
-        if (step == StoreStep.UseSecond && await IsDisownedAsync(first, firstLook, secondLook, cancellationToken))
+        Guid? partnerId = null;
+        if (firstLook.Sight is StoreSight.Seen { facts: var own }
+            && secondLook.Sight is StoreSight.Seen { facts: var promoted }
+            && PairMachine.mayFence(own, promoted))
         {
-            return (step, null, words, ((StoreSight.Seen)firstLook.Sight).facts);
+            await using var store = await first.OpenToReadAsync(cancellationToken);
+            partnerId = (await PairLocations.ReadAsync(store, cancellationToken))?.PartnerId;
+            secondLook = secondLook with { Sight = StoreSight.NewSeen(PairMachine.recognize(partnerId, own, promoted)) };
         }
 
+        var step = Choose(firstLook, secondLook);
         if (PairMachine.joinsStores(step) && firstLook.Sight.IsSeen && secondLook.Sight.IsSeen)
         {
             await StoreLocator.RequirePartnersAsync(step, first, second, cancellationToken);
@@ -199,27 +194,13 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
             await StoreLocator.RequireVacancyAsync(first, second, cancellationToken);
         }
 
-        return (step, chosen?.facts, words, null);
+        var chosen = (step == StoreStep.UseFirst ? firstLook : secondLook).Sight as StoreSight.Seen;
+        return (step, chosen?.facts, $"{firstLook.Words}; {secondLook.Words}", partnerId);
 
-        StoreStep Choose() =>
-            PairMachine.choose(Of(one, first).Sight, Of(other, second).Sight, Of(other, second).IsMarked);
+        static StoreStep Choose(Look one, Look other) => PairMachine.choose(one.Sight, other.Sight, other.IsMarked);
 
         static Look Of(Task<Look> look, StorePlace place) =>
             look.IsCompletedSuccessfully ? look.Result : new(StoreSight.Away, $"{place.Name} is unreachable");
-    }
-
-    /// <summary>Whether the second store was promoted although it no longer was the first one's standby.</summary>
-    private static async Task<bool> IsDisownedAsync(StorePlace place, Look first, Look second, CancellationToken token)
-    {
-        if (first.Sight is not StoreSight.Seen { facts: var own }
-            || second.Sight is not StoreSight.Seen { facts: var other }
-            || !PairMachine.isSuperseded(own, other))
-        {
-            return false;
-        }
-
-        await using var store = await place.OpenToReadAsync(token);
-        return !PairMachine.isSuperseded(own, await PairLocations.JudgeAsync(store, own, other, token));
     }
 
     private static async Task<Look> LookAsync(StorePlace place, bool isSecond, CancellationToken token)
@@ -244,10 +225,10 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
             // An unreadable standby may hold the cluster. The first store reports its failure again if it is chosen.
             var isUnreadable = isSecond && !isAway && failure is not StoreRefusedException { IsAbsent: true };
             var words = failure.Message.TrimEnd('.') + (isUnreadable ? Unreadable : "");
-            return new(isAway || isUnreadable ? StoreSight.Away : StoreSight.Absent, words, IsUnreadable: isUnreadable);
+            return new(isAway ? StoreSight.Away : isUnreadable ? StoreSight.Unreadable : StoreSight.Absent, words);
         }
     }
 
     /// <summary>The result of a look. Only an open second store is asked for its <see cref="PairMark"/>.</summary>
-    private sealed record Look(StoreSight Sight, string Words, bool IsMarked = false, bool IsUnreadable = false);
+    private sealed record Look(StoreSight Sight, string Words, bool IsMarked = false);
 }

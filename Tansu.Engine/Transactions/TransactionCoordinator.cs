@@ -340,7 +340,7 @@ public sealed class TransactionCoordinator
         {
             await FinishAsync(transactionalId, timeout);
         }
-        catch (Exception failure) when (failure is TimeoutException or StoreRefusedException or StoreUnavailableException)
+        catch (Exception failure) when (failure is TimeoutException or StoreException)
         {
             _options.OnNotice?.Invoke(
                 $"writing the transaction markers of {transactionalId} failed and will be retried; read_committed "

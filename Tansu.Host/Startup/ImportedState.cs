@@ -1,3 +1,4 @@
+using System.Text;
 using Tansu.Broker.Core;
 using Tansu.Broker.Login;
 using Tansu.CommandLine;
@@ -8,10 +9,10 @@ using ConfigOwner = Tansu.Domain.ConfigOwner;
 
 namespace Tansu.Host.Startup;
 
-/// <summary>Stores the Kafka settings that are cluster state here. Writes nothing if they are unchanged.</summary>
-internal sealed class ImportedState(BrokerCore broker, KafkaImport import)
+/// <summary>Stores the Kafka settings that are cluster state here, if they are new or changed.</summary>
+internal sealed class ImportedState(BrokerCore broker, KafkaImport import, CatalogState first)
 {
-    private readonly StartupChanges _changes = new(broker, BrokerFlags.KafkaConfig.Name);
+    private readonly StartupChanges _changes = new(broker, BrokerFlags.KafkaConfig.Name, first);
 
     /// <summary>Stores the topic defaults and the users.</summary>
     public async Task StoreAsync()
@@ -22,6 +23,8 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import)
         {
             await StoreUsersAsync(users);
         }
+
+        await _changes.RecordAsync();
     }
 
     private static string BrokerNameOf(string config) => TopicConfig.tryFind(config)!.Value.BrokerSynonym!;
@@ -63,8 +66,10 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import)
                 string.Join(' ', kept.Select(name => $"{BrokerNameOf(name)}={wanted[name]}")));
         }
 
-        var changes = wanted.Keys.Except(kept)
-            .Where(name => stored.TryFind(name)?.Value != wanted[name])
+        var changes = _changes.KeepNew(wanted.Keys, name => StartupSettings.setting("config", name, wanted[name]))
+            .Except(kept)
+            .Where(name => stored.TryFind(name)?.Value is var value && value != wanted[name]
+                && value == first.DefaultConfigs.TryFind(name)?.Value)
             .Select(name => ConfigChange.NewSetConfig(BrokerNameOf(name), wanted[name])).ToList();
         if (changes.Count > 0)
         {
@@ -73,12 +78,21 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import)
         }
     }
 
+    /// <summary>The cluster's secret keeps readers of the audit trail from testing passwords.</summary>
+    private StartupSetting SettingOf(KeyValuePair<string, string> user)
+    {
+        byte[] salt = [.. broker.Cluster.Catalog.Security.DecoySecret, .. Encoding.UTF8.GetBytes(user.Key)];
+        var salted = ScramMechanism.Sha256.SaltPassword(user.Value, salt, ScramUserModule.LeastIterations);
+        return StartupSettings.setting("user", user.Key, Convert.ToHexString(salted));
+    }
+
     private async Task StoreUsersAsync(Dictionary<string, string> users)
     {
-        var stored = broker.Logins.Users;
+        var (stored, security) = (broker.Logins.Users, broker.Cluster.Catalog.Security);
         SecurityCommand[] commands =
         [
-            .. from user in users
+            .. from user in _changes.KeepNew(users, SettingOf)
+               where Security.user(user.Key, first.Security).Equals(Security.user(user.Key, security))
                from mechanism in ScramMechanism.All
                where stored.Find(user.Key, mechanism)?.Match(mechanism, user.Value) != true
                select SecurityCommand.NewAlterCredential(

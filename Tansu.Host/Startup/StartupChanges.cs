@@ -1,5 +1,4 @@
 using Tansu.Adapters.Stores;
-using Tansu.Broker.Access;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Domain;
@@ -9,9 +8,27 @@ namespace Tansu.Host.Startup;
 /// <summary>Submits the changes that a broker makes before it serves clients. A failure stops the start.</summary>
 /// <param name="broker">The broker, which is the author in the audit trail.</param>
 /// <param name="flag">The flag that asks for the changes.</param>
-internal sealed class StartupChanges(BrokerCore broker, string flag)
+/// <param name="first">See <see cref="StartupSettings.isNew"/>.</param>
+internal sealed class StartupChanges(BrokerCore broker, string flag, CatalogState first)
 {
     private static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(500);
+
+    private readonly Func<StartupSetting, bool> _isNew = StartupSettings.isNew(first, broker.Cluster.Catalog);
+    private readonly List<StartupSetting> _new = [];
+    private int _count;
+
+    /// <summary>Returns the items that are new or changed, and notes them for <see cref="RecordAsync"/>.</summary>
+    public T[] KeepNew<T>(IEnumerable<T> items, Func<T, StartupSetting> settingOf)
+    {
+        var all = items.Select(item => (Item: item, Setting: settingOf(item), Place: _count++));
+        var fresh = all.Where(one => _isNew(one.Setting)).ToList();
+        _new.AddRange(fresh.Where(static one => one.Place < StartupSettings.MaxRecorded).Select(static one => one.Setting));
+        return [.. fresh.Select(static one => one.Item)];
+    }
+
+    /// <summary>Records the new settings, after all their changes have succeeded.</summary>
+    public Task RecordAsync() =>
+        SideBySide.RunAsync(StartupSettings.record(broker.Auditor.Itself, flag, _new), command => SubmitAsync(command));
 
     /// <summary>Submits a command and returns its reply.</summary>
     /// <exception cref="StoreRefusedException">The command was rejected, or could not be stored.</exception>
@@ -22,7 +39,7 @@ internal sealed class StartupChanges(BrokerCore broker, string flag)
         {
             reply = await RetryAsync(command);
         }
-        catch (Exception failure) when (CatalogCalls.FailureOf(failure) is not null)
+        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Admin) is not null)
         {
             throw new StoreRefusedException(
                 $"{flag}: a change could not be stored, and will be retried at the next start: {failure.Message}",

@@ -8,25 +8,32 @@ using Tansu.Tool.Applying;
 
 namespace Tansu.Host.Startup;
 
-/// <summary>Creates the topics, ACLs and quotas of <c>--apply</c> that are missing, and alters nothing.</summary>
+/// <summary>Creates the topics, ACLs and quotas of <c>--apply</c> that are new and missing. Alters nothing.</summary>
 internal sealed class StartupFile(ClusterFile file)
 {
     private const int TopicsPerCommand = 1000;
 
     /// <summary>Validates all missing entries against the cluster, and then creates them.</summary>
     /// <exception cref="ClusterFileException">The cluster rejects an entry.</exception>
-    public async Task ApplyAsync(BrokerCore broker)
+    public async Task ApplyAsync(BrokerCore broker, CatalogState first)
     {
         file.Warnings.ForEach(warning => broker.Log.Warning("{Warning:l}", warning));
-        var plan = Provisioning.plan(Provisioning.ofCatalog(broker.Cluster.Catalog), file.Spec);
-        var missing = plan.Missing;
+        var (changes, spec) = (new StartupChanges(broker, BrokerFlags.Apply.Name, first), file.Spec);
+        var fresh = new ClusterSpec(
+            aclSpecs: changes.KeepNew(spec.AclSpecs, StartupSettings.ofAcl),
+            quotaSpecs: changes.KeepNew(spec.QuotaSpecs, StartupSettings.ofQuota),
+            topicSpecs: changes.KeepNew(spec.TopicSpecs, StartupSettings.ofTopic));
+
+        // An entry that has existed since this process read the file was deleted on purpose.
+        var actual = Provisioning.ofCatalog(broker.Cluster.Catalog);
+        var missing = Provisioning.plan(actual, Provisioning.plan(Provisioning.ofCatalog(first), fresh).Missing).Missing;
+        var plan = Provisioning.plan(actual, spec);
         var acls = Provisioning.aclCommands(missing.AclSpecs);
         if (acls.Length > 0 && broker.Authorizer is AclAuthorizer authorizer && authorizer.WouldLockOut(acls))
         {
             throw new ClusterFileException($"{file.PlaceOf(missing.AclSpecs[0])}: {ApplyCommand.LockoutReason}");
         }
 
-        var changes = new StartupChanges(broker, BrokerFlags.Apply.Name);
         var topics = Array.ConvertAll(missing.TopicSpecs, topic => new NewTopic(
             topic.SpecName,
             TopicId.NewTopicId(RandomGuid.Next()),
@@ -38,16 +45,20 @@ internal sealed class StartupFile(ClusterFile file)
         // ACLs come first, since other brokers serve a topic as soon as it exists.
         await changes.SubmitAsync(acls.Concat(missing.QuotaSpecs.Select(Provisioning.quotaCommand)));
         var created = await CreateAsync(changes, topics, validateOnly: false);
+        await changes.RecordAsync();
         broker.Log.Information(
             "Applied {File:l}: created {Topics} topics, {Acls} ACLs and {Quotas} quotas",
             file.Path, created, missing.AclSpecs.Length, missing.QuotaSpecs.Length);
-        if (plan.DriftedTopics.Length + plan.DriftedQuotas.Length is > 0 and var drifted)
+        if (plan.DriftedTopics.Length + plan.DriftedQuotas.Length + CountOf(plan.Missing) - CountOf(missing)
+            is > 0 and var drifted)
         {
             broker.Log.Warning(
-                "{Count} existing topics or quotas differ from {File:l} and were left unchanged. "
+                "{Count} topics, ACLs or quotas differ from {File:l} or were deleted, and were left unchanged. "
                 + "Run `tansu apply` to review and apply the differences", drifted, file.Path);
         }
     }
+
+    private static int CountOf(ClusterSpec spec) => spec.TopicSpecs.Length + spec.AclSpecs.Length + spec.QuotaSpecs.Length;
 
     private async Task<int> CreateAsync(StartupChanges changes, NewTopic[] topics, bool validateOnly)
     {

@@ -1,39 +1,41 @@
 using Tansu.Broker.Core;
 using Tansu.CommandLine;
+using Tansu.Domain;
 using Tansu.Host.KafkaConfig;
 using Tansu.Tool.Applying;
 
 namespace Tansu.Host.Startup;
 
-/// <summary>
-/// The changes of <c>--kafka-config</c> and <c>--apply</c>. The constructor reads the file, so that an invalid one
-/// stops the broker before it opens the store.
-/// </summary>
-internal sealed class StartupTasks(BrokerOptions options, KafkaImport? kafka)
+/// <summary>The changes of <c>--kafka-config</c> and <c>--apply</c>.</summary>
+internal sealed class StartupTasks(ClusterFile? file, KafkaImport? kafka)
 {
-    private KafkaImport? _kafka = kafka;
+    /// <summary>The first state that this process has read, until the changes are made.</summary>
+    private CatalogState? _first;
+    private bool _isDone = file is null && kafka is not { IsEnabled: true };
 
-    private ClusterFile? _file =
+    /// <summary>Reads <c>--apply</c>, so that an invalid file stops the broker before it opens the store.</summary>
+    public static ClusterFile? ReadFile(BrokerOptions options) =>
         options.Get(BrokerFlags.Apply) is { } path ? ClusterFile.Read(BrokerFlags.Apply.Name, path) : null;
 
     /// <summary>Makes the changes on the first writable cluster, and not again after a switchover.</summary>
     public async Task RunOnceAsync(BrokerCore broker)
     {
-        if (broker.Cluster.IsReadOnly)
+        _first ??= _isDone ? null : broker.Cluster.Catalog;
+        if (_first is not { } first || broker.Cluster.IsReadOnly)
         {
             return;
         }
 
-        if (_kafka is { IsEnabled: true })
+        if (kafka is { IsEnabled: true })
         {
-            await new ImportedState(broker, _kafka).StoreAsync();
-            _kafka = null;
+            await new ImportedState(broker, kafka, first).StoreAsync();
         }
 
-        if (_file is not null)
+        if (file is not null)
         {
-            await new StartupFile(_file).ApplyAsync(broker);
-            _file = null;
+            await new StartupFile(file).ApplyAsync(broker, first);
         }
+
+        (_first, _isDone) = (null, true);
     }
 }

@@ -101,14 +101,7 @@ internal sealed class ForwardedCommand<TCommand, TReply>(
             ChainId = chainId,
             Timeout = timeout,
             Positions = name is null ? default : numbers,
-            DataObject = name is null ? null
-                : name == before?.Name ? before
-                : new DataObject([], 0, static () => true)
-                {
-                    Name = name,
-                    NamedAtMs = namedAtMs,
-                    IsOfAnotherBroker = true,
-                },
+            DataObject = name is null ? null : name == before?.Name ? before : DataObject.Named(name, namedAtMs),
         };
     }
 
@@ -125,7 +118,7 @@ internal sealed class ForwardedCommand<TCommand, TReply>(
     }
 
     /// <summary>Ends the session, and returns the command to its broker. No append with it may be under way.</summary>
-    public void Return()
+    public override void Return()
     {
         session.End();
         Drop();

@@ -29,9 +29,13 @@ internal sealed class DataObject(ReadOnlyMemory<byte>[] slices, int length, Func
     /// <summary>Cancels the upload once nobody needs the object, which frees a slow link for other records.</summary>
     public CancellationTokenSource? Cancellation { get; set; }
 
-    /// <summary>Whether the object came with forwarded commands, so that only their broker has its bytes.</summary>
-    public bool IsOfAnotherBroker { get; init; }
+    /// <summary>Whether this broker has only the object's name, and cannot upload it again.</summary>
+    public bool IsOnlyNamed { get; private init; }
 
     /// <summary>The error of a full store that does not take the object; otherwise null.</summary>
     public StoreUnavailableException? Refusal { get; set; }
+
+    /// <summary>Refers to an object that is in the store.</summary>
+    public static DataObject Named(string name, long namedAtMs) =>
+        new([], 0, static () => true) { Name = name, NamedAtMs = namedAtMs, IsOnlyNamed = true };
 }

@@ -59,6 +59,9 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
     /// </summary>
     public ReadOnlyMemory<int> Positions { get; set; }
 
+    /// <summary>The <see cref="StateLoad{TEvent}"/> for the next decision; null if the state has all parts.</summary>
+    public object? Load { get; set; }
+
     /// <summary>Whether the last decision led to no events, so that the payload is not written.</summary>
     public bool IsVoid { get; set; }
 
@@ -139,6 +142,9 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
         _isAbandoned = true;
         Fail(refusal);
     }
+
+    /// <summary>Gives the command back to its sender, because its data object may have been deleted.</summary>
+    public virtual void Return() => Refuse(new("The records waited for too long; retry the request."));
 
     /// <summary>Times the command out before its deadline.</summary>
     public void TimeOut(string reason)

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Diagnostics.CodeAnalysis;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
@@ -17,10 +16,6 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     private readonly List<PendingCommand<TCommand, TReply>> _asked = new(commands.Count);
     private PayloadLayout _layout = PayloadLayout.Empty;
     private (bool IsReserveUsed, StoreUnavailableException Refusal)? _fullDisk;
-    private IStateLoader<TState, TCommand, TEvent>? _loader;
-
-    /// <summary>The events that put stored state back before a command is decided; null for none.</summary>
-    private Dictionary<PendingCommand<TCommand, TReply>, TEvent[]>? _loaded;
 
     public List<PendingCommand<TCommand, TReply>> Commands => commands;
 
@@ -32,14 +27,23 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     /// </summary>
     public bool IsFence { get; init; }
 
+    /// <summary>Whether the round began with commands that were parked.</summary>
+    public bool HasParked { get; init; }
+
+    /// <summary>Whether the log's end was read after the commands had arrived.</summary>
+    public bool HasReadEnd { get; set; }
+
+    /// <summary>The time of the last decision, in milliseconds since 1970.</summary>
+    public long TimeMs { get; private set; }
+
     /// <summary>Whether other brokers have submitted some of the commands.</summary>
-    public bool HasForwarded { get; } = commands.Exists(static pending => pending.IsForwarded);
+    public bool HasForwarded => commands.Exists(static pending => pending.IsForwarded);
 
     /// <summary>The events of the last decision, in order.</summary>
     public List<TEvent> Events => _events;
 
     /// <summary>The data objects that hold the commands' payloads.</summary>
-    public List<DataObject> DataObjects { get; } = Distinct(commands);
+    public List<DataObject> DataObjects { get; private set; } = Distinct(commands);
 
     /// <summary>The state after the events.</summary>
     public TState State { get; private set; } = decider.Initial;
@@ -47,33 +51,29 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     /// <summary>The memory that the events add to the state.</summary>
     public StateSize Growth { get; private set; }
 
-    /// <summary>Forgets earlier loads. Returns the commands that need stored parts of a state, or null.</summary>
-    public List<PendingCommand<TCommand, TReply>>? BeginLoad(
-        IStateLoader<TState, TCommand, TEvent>? loader, TState state)
+    /// <summary>Removes commands, and their data objects. All batches of a data object must be in one entry.</summary>
+    public void Remove(List<PendingCommand<TCommand, TReply>> leaving)
     {
-        _loader = loader;
-        _loaded = null;
-        List<PendingCommand<TCommand, TReply>>? lacking = null;
-        foreach (var pending in commands)
+        commands.RemoveAll(leaving.ToHashSet().Contains);
+        var moved = Distinct(leaving.FindAll(static one => one.HasRecords));
+        foreach (var pending in commands.Where(one => moved.Contains(one.DataObject!))
+            .Concat(leaving.Where(one => one.DataObject is { } content && !moved.Contains(content))))
         {
-            if (!pending.IsAbandoned && loader?.MustLoad(state, pending.Command) == true)
-            {
-                (lacking ??= []).Add(pending);
-            }
+            Invariant.Require(!pending.HasRecords, "a data object belongs to one entry");
+            pending.DataObject = null;
         }
 
-        return lacking;
+        DataObjects = Distinct(commands);
     }
-
-    public void NoteLoaded(PendingCommand<TCommand, TReply> pending, TEvent[] events) =>
-        (_loaded ??= []).Add(pending, events);
 
     /// <summary>
     /// Decides the commands in order, each on the state that the commands before it leave. Refuses those for which the
     /// budget has no room.
     /// </summary>
-    public void Decide(TState state, long entryNumber, long nowMs, StateBudget budget)
+    public void Decide(
+        TState state, long entryNumber, long nowMs, StateBudget budget, IStateLoader<TState, TCommand, TEvent>? loader)
     {
+        TimeMs = nowMs;
         var outcome = Outcome.SomeRefused;
         while (outcome != Outcome.Decided)
         {
@@ -83,7 +83,7 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
             }
 
             _layout = PayloadLayout.Of(_asked);
-            outcome = TryDecide(state, entryNumber, nowMs, budget);
+            outcome = TryDecide(state, new EntryContext(entryNumber, nowMs), budget, InOrderOfDecision(loader));
         }
     }
 
@@ -109,19 +109,19 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     }
 
     /// <summary>Decides with the current layout of the payload.</summary>
-    private Outcome TryDecide(TState state, long entryNumber, long nowMs, StateBudget budget)
+    private Outcome TryDecide(
+        TState state, EntryContext here, StateBudget budget, List<PendingCommand<TCommand, TReply>> ordered)
     {
         _events.Clear();
         (State, Growth) = (state, StateSize.Zero);
-        var here = new EntryContext(entryNumber, nowMs);
         var (isTight, isAnyRefused) = (true, false);
-        foreach (var pending in InOrderOfDecision())
+        foreach (var pending in ordered)
         {
             var isPlaced = pending.IsPlaced;
-            var loaded = _loaded?.GetValueOrDefault(pending) ?? [];
+            var loaded = ((StateLoad<TEvent>?)pending.Load)?.Events.GetAwaiter().GetResult() ?? [];
             var whole = loaded.Length == 0 ? State : decider.Evolve(State, loaded, here).Item1;
             var decision = decider.Decide(
-                whole, pending.Command, new DecideContext(nowMs, pending.DataObject?.Name, pending.Positions));
+                whole, pending.Command, new DecideContext(here.TimeMs, pending.DataObject?.Name, pending.Positions));
             if (loaded.Length > 0 && decision.Events.Length > 0)
             {
                 decision = new([.. loaded, .. decision.Events], decision.Reply);
@@ -156,13 +156,13 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     }
 
     /// <summary>Puts evictions last, since the loader has not read the parts that were in the state.</summary>
-    private List<PendingCommand<TCommand, TReply>> InOrderOfDecision()
+    private List<PendingCommand<TCommand, TReply>> InOrderOfDecision(IStateLoader<TState, TCommand, TEvent>? loader)
     {
         foreach (var pending in _asked)
         {
-            if (_loader?.Evicts(pending.Command) == true)
+            if (loader?.Evicts(pending.Command) == true)
             {
-                return [.. _asked.OrderBy(one => _loader.Evicts(one.Command))];
+                return [.. _asked.OrderBy(one => loader.Evicts(one.Command))];
             }
         }
 
@@ -197,10 +197,6 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
         DataObjects.AddRange(packed);
         return packed;
     }
-
-    /// <summary>The first command whose payload is in one of <see cref="DataObjects"/>.</summary>
-    public PendingCommand<TCommand, TReply> FirstOf(DataObject content) =>
-        commands.First(pending => pending.DataObject == content);
 
     /// <summary>Measures the time since this broker's own commands were submitted.</summary>
     public void MeasureWaits(CommitMeasures measures, TimeProvider clock)
@@ -275,26 +271,14 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     }
 
     /// <summary>
-    /// Splits the commands into two rounds, in their order. Commands of one data object stay together. If all are in
-    /// one data object, the commands without payload form the second round. False if one round would be empty.
+    /// Returns the later half of the commands. Commands of one data object stay together. If all are in one data
+    /// object, the commands without payload are that half. Null if a half would be empty.
     /// </summary>
-    public bool TryHalve(
-        [NotNullWhen(true)] out Round<TState, TCommand, TEvent, TReply>? first,
-        [NotNullWhen(true)] out Round<TState, TCommand, TEvent, TReply>? second)
+    public List<PendingCommand<TCommand, TReply>>? SecondHalf()
     {
         var cut = CutOf(commands);
-        var (firsts, rest) = (commands[..cut], commands[cut..]);
-        if (cut == 0)
-        {
-            firsts = commands.FindAll(static pending => pending.HasRecords);
-            rest = commands.FindAll(static pending => !pending.HasRecords);
-            rest.ForEach(static pending => pending.DataObject = null);
-        }
-
-        var isHalved = firsts.Count > 0 && rest.Count > 0;
-        first = isHalved ? new(decider, firsts) : null;
-        second = isHalved ? new(decider, rest) : null;
-        return isHalved;
+        var rest = cut > 0 ? commands[cut..] : commands.FindAll(static pending => !pending.HasRecords);
+        return rest.Count > 0 && rest.Count < commands.Count ? rest : null;
     }
 
     /// <summary>

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using Tansu.Adapters.Links;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
@@ -9,9 +10,6 @@ namespace Tansu.Log;
 /// </summary>
 internal sealed class PeerClocks
 {
-    /// <summary>Smaller differences between clocks are skew, not a freeze.</summary>
-    public const long MinLagMs = 60_000;
-
     private const string Service = "time";
 
     private readonly Peers _peers;
@@ -52,7 +50,7 @@ internal sealed class PeerClocks
     /// <summary>Reports the time to all peers if their last report is outdated.</summary>
     public void Report(long wallMs)
     {
-        if (Math.Abs(wallMs - Volatile.Read(ref _reportedMs)) < MinLagMs)
+        if (Math.Abs(wallMs - Volatile.Read(ref _reportedMs)) < ClockLag.MaxSkewMs)
         {
             return;
         }

@@ -40,7 +40,8 @@ internal sealed class BrokerSetup
         Options = Parse(options);
         try
         {
-            Tasks = new(Options.With(BrokerFlags.Apply, start.FullPathOf(Options.Get(BrokerFlags.Apply))), kafka: null);
+            var path = start.FullPathOf(Options.Get(BrokerFlags.Apply));
+            Tasks = new(StartupTasks.ReadFile(Options.With(BrokerFlags.Apply, path)), kafka: null);
         }
         catch (ClusterFileException invalid)
         {
@@ -69,10 +70,11 @@ internal sealed class BrokerSetup
     /// <summary>The faults that are switched on.</summary>
     public Faults Faults { get; } = new();
 
-    /// <summary>Opens the store, with the data of earlier starts.</summary>
-    public async Task<IStore> OpenStoreAsync(StoreOptions options) => _directory is null
-        ? new MemoryStore(_memory, options) { Limits = MemoryLimits }
-        : await FileStore.OpenAsync(_directory, options, CancellationToken.None);
+    /// <summary>Opens a store. The broker's own, which its flags call memory, has the data of earlier starts.</summary>
+    public async Task<IStore> OpenStoreAsync(string url, StoreOptions options, CancellationToken token) =>
+        url != "memory://" ? await StoreUrl.OpenAsync(url, options, token)
+        : _directory is null ? new MemoryStore(_memory, options) { Limits = MemoryLimits }
+        : await FileStore.OpenAsync(_directory, options with { KeepsRoom = false }, token);
 
     /// <summary>
     /// Makes the store a fork of the prepared directory, if there is one. Call this before the first start.
@@ -91,9 +93,7 @@ internal sealed class BrokerSetup
         {
             IsFork = true,
             ForkLife = null,
-            Open = (url, options, token) => url == own
-                ? OpenStoreAsync(options)
-                : StoreUrl.OpenAsync(url, options, token),
+            Open = OpenStoreAsync,
         };
         await using var copy = await ClusterCopy.PlanAsync(request, CancellationToken.None);
         await copy.RunAsync(CancellationToken.None);

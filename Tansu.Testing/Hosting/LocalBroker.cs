@@ -153,7 +153,7 @@ internal sealed class LocalBroker : IBrokerControl
             return await work();
         }
         catch (Exception failure) when (
-            failure is KafkaClientException or StoreRefusedException or StoreUnavailableException or RestoreException)
+            failure is KafkaClientException or StoreException or RestoreException)
         {
             throw new InvalidOperationException(failure.Message, failure);
         }

@@ -38,7 +38,7 @@ internal static class DumpCommand
             problems = await ShowAsync(new StoredLog(opened, patience), task, output, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception failure) when (
-            failure is StoreRefusedException or StoreUnavailableException or EntryMissingException or ArgumentException or IOException)
+            failure is StoreException or ArgumentException or IOException)
         {
             await errors.WriteLineAsync($"tansu: {failure.Message.ReplaceLineEndings(" ")}").ConfigureAwait(false);
             return 1;

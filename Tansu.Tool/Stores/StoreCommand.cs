@@ -52,7 +52,7 @@ internal static class StoreCommand
     internal static string? ProblemOf(Exception failure, CancellationToken stop) => failure switch
     {
         OperationCanceledException when stop.IsCancellationRequested => "stopped",
-        RestoreException or StoreRefusedException or StoreUnavailableException or TimeoutException => failure.Message,
+        RestoreException or StoreException or TimeoutException => failure.Message,
         _ => null,
     };
 

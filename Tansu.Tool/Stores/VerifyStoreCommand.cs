@@ -63,7 +63,7 @@ internal static class VerifyStoreCommand
 
             answer.Line(dataStore is null ? "The store passed all checks." : "Both stores passed all checks.");
         }
-        catch (Exception failure) when (failure is StoreRefusedException or StoreUnavailableException)
+        catch (StoreException failure)
         {
             problem = dataScratch.Hide(scratch.Hide(failure.Message));
             answer.Fail(problem);

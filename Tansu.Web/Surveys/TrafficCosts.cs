@@ -32,7 +32,7 @@ internal sealed class TrafficCosts
     private readonly Cluster _cluster;
     private readonly BrokerSettings _settings;
     private readonly BrokerUsage _usage;
-    private readonly S3Store? _bucket;
+    private readonly IStore? _bucket;
     private readonly StoreMeasures? _measures;
     private readonly TimeProvider _clock;
     private readonly Lock _lock = new();
@@ -48,7 +48,7 @@ internal sealed class TrafficCosts
         Cluster cluster,
         BrokerSettings settings,
         BrokerUsage usage,
-        S3Store? bucket,
+        IStore? bucket,
         StoreMeasures? measures,
         TimeProvider clock)
     {
@@ -143,8 +143,7 @@ internal sealed class TrafficCosts
     private List<CostReport> CostsOf(Sums sums)
     {
         var data = _cluster.DataStore?.Connection;
-        var (standby, copiedBytes) =
-            (_cluster.Standby?.Store as S3Store, _cluster.Standby?.Status.CopiedBytes ?? 0);
+        var (standby, copiedBytes) = (_cluster.Standby?.Store, _cluster.Standby?.Status.CopiedBytes ?? 0);
         List<CostReport> costs =
         [
             .. OfStore(_bucket?.Description, _bucket?.Requests, BytesOf(_measures)),

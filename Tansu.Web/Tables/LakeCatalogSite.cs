@@ -67,7 +67,7 @@ internal sealed class LakeCatalogSite(
         {
             return Error(503, "ServiceUnavailableException", failure.Message);
         }
-        catch (Exception failure) when (failure is StoreUnavailableException or StoreRefusedException or TimeoutException)
+        catch (Exception failure) when (failure is StoreException or TimeoutException)
         {
             // The store's own words may name an access key.
             return Error(503, "ServiceUnavailableException", "The lake is temporarily unavailable. Try again.");

@@ -90,7 +90,7 @@ internal sealed class ConsoleSite(
         {
             return JsonAnswer.Failure(ConsoleException.Refused, refusal.Message);
         }
-        catch (Exception failure) when (failure is StoreUnavailableException or StoreRefusedException)
+        catch (StoreException)
         {
             // The store's own words may name an access key.
             return JsonAnswer.Failure(ConsoleException.Unavailable, "the schemas cannot be read from the store: run tansu check if this persists");

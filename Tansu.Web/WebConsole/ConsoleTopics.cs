@@ -87,7 +87,7 @@ internal sealed class ConsoleTopics(
                 json.WriteString("reason", letter.Reason);
             });
         }
-        catch (Exception failure) when (failure is LakeException or StoreUnavailableException or StoreRefusedException)
+        catch (Exception failure) when (failure is LakeException or StoreException)
         {
             // The store's own words may name an access key.
             throw new ConsoleException(
@@ -159,7 +159,7 @@ internal sealed class ConsoleTopics(
                     start = Math.Max(start, kept.Offset);
                 }
             }
-            catch (Exception failure) when (RecordsReader.IsFailure(failure) || failure is RecordFormatException)
+            catch (Exception failure) when (failure is StoreException or RecordFormatException)
             {
                 throw StoreAway();
             }

@@ -4,12 +4,13 @@ using Tansu.Broker.Handlers;
 using Tansu.Broker.Memory;
 using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
+using Tansu.Broker.Runtime;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Host;
 using Tansu.Host.Network;
 
 namespace Tansu.Benchmarks;
@@ -26,10 +27,10 @@ internal sealed class BrokerUnderTest : IAsyncDisposable
     public const short NamedVersion = 12;
 
     private readonly KafkaListener _listener;
-    private readonly Host.Broker _broker;
+    private readonly OpenCluster _broker;
     private readonly Topic _topic;
 
-    private BrokerUnderTest(KafkaListener listener, Host.Broker broker, Topic topic)
+    private BrokerUnderTest(KafkaListener listener, OpenCluster broker, Topic topic)
     {
         _listener = listener;
         _broker = broker;
@@ -56,7 +57,10 @@ internal sealed class BrokerUnderTest : IAsyncDisposable
             "",
             Path.GetTempPath());
         var listener = SocketAcceptor.Bind(parsed.options.Listeners.Head.Address, new NetworkOptions(), log);
-        var broker = await Host.Broker.StartAsync(parsed.options, MemoryPlan.For(parsed.options, long.MaxValue), [listener.Listener], log, TimeProvider.System, null, CancellationToken.None);
+        var (memory, clock) = (MemoryPlan.For(parsed.options, long.MaxValue), TimeProvider.System);
+        var settings = BrokerSettings.From(parsed.options, memory, [listener.Listener]);
+        var ports = new BrokerPorts(settings, memory, new KafkaListeners(new NetworkOptions(), log), log, clock);
+        var broker = await OpenCluster.OpenAsync(ports, new(), new(clock), null, CancellationToken.None);
         listener.Start(new RequestDispatcher(HandlerList.Create(broker.Core), log) { ReplyBudget = broker.Core.FetchBudget });
         var created = (CatalogReply.TopicsJudged)await broker.Core.Cluster.SubmitAsync(
             CatalogCommand.NewCreateTopics(

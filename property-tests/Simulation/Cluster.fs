@@ -1,4 +1,4 @@
-// The world around the simulated brokers: buckets, network and judges. Each broker is the engine that ships.
+// The world around the simulated brokers: buckets, network and judges. Each broker is the runtime that ships.
 namespace Tansu.PropertyTests.Simulation
 
 open System
@@ -7,6 +7,8 @@ open System.Threading
 open System.Threading.Tasks
 open Tansu.Lake.Storage
 open Tansu.Adapters.Stores
+open Tansu.Broker.Runtime
+open Tansu.CommandLine
 open Tansu.Domain
 open Tansu.Engine
 open Tansu.Log
@@ -140,10 +142,19 @@ type World(scheduler: Scheduler, settings: Settings) =
     /// Opens the real S3 store on a bucket, with limits that the few records of a run reach.
     member _.OpenStore(bucket: Bucket, line: Line, options: StoreOptions, token) : Task<IStore> =
         task {
+            let options =
+                Determinism.set (options.``<Clone>$`` ()) [
+                    nameof options.RequestTimeout, box settings.RequestTimeout
+                    nameof options.Hedges, settings.Has Feature.Hedging
+                    nameof options.S3TrimGrace, TimeSpan.FromSeconds 30.0
+                ]
+
             let! store = S3Store.OpenAsync(BucketPlace(bucket, line), options, null, token)
             let limits = store.Limits
 
             Determinism.set limits [
+                nameof limits.NeedsVerification, box false
+                nameof limits.LargePayloadBytes, 300
                 nameof limits.InlinePayloadBytes, settings.InlinePayloadBytes
                 nameof limits.DataObjectBytes, settings.DataObjectBytes
                 nameof limits.ReadAheadBytes, settings.ReadAheadBytes
@@ -154,66 +165,47 @@ type World(scheduler: Scheduler, settings: Settings) =
             return store :> IStore
         }
 
-    /// Makes the options of a broker.
-    member internal _.OptionsOf(number: int, time: TimeProvider, note: Action<string>, port: LinkPort, tuning: Tuning) =
-        let has = settings.Has
+    /// Lists the options of a broker that differ from the product's.
+    member internal _.OptionsOf(number: int, tuning: Tuning) : (string * obj) list =
+        let has, options = settings.Has, Unchecked.defaultof<ClusterOptions>
 
-        ClusterOptions(
-            ClusterId = "simulated",
-            ShardCount = settings.FirstShards,
-            NewClusterLevel = settings.FirstLevel,
-            AdvertisedHost =
-                (if has Feature.OneAddress then
-                     "brokers"
-                 else
-                     $"broker {number}"),
-            AdvertisedPort = 9092,
-            Rack = (if has Feature.Zones then $"zone-{number / 3}" else null),
-            NodeLease = settings.NodeLease,
-            CommitInterval = settings.CommitInterval,
-            CacheBytes = (if has Feature.Zones then 50_000L else 2000L),
-            ReadAheadBytes = 3000L,
-            GroupDefaults = settings.ShareConfigs,
-            GroupInitialRebalanceDelay = TimeSpan.FromMilliseconds 200.0,
-            ProducerIdBlockSize = settings.ProducerIdBlockSize,
-            CompactionInterval = settings.CompactionInterval,
-            CompactionMemoryBytes = settings.CompactionMemoryBytes,
-            GarbageGrace = settings.ObjectGrace,
-            // After a hold, the ledger's garbage rests for a part of this time, which must not outlast the run.
-            EraseWithin =
-                TimeSpan.FromMinutes(
-                    if has Feature.Erasure || has Feature.Copies then
-                        3.0
-                    else
-                        1440.0
-                ),
-            DefaultHistory = TimeSpan.FromSeconds(if has Feature.History then 90.0 else 0.0),
-            StoreTimeout = settings.BrokerPatience,
-            Patience = StorePatience(StorePatience.OfStart, note, time),
-            Links = port,
-            TimeProvider = time,
-            OnCompacted = note,
-            OnNotice = note,
-            OnTrouble = note,
-            Tuning = tuning
-        )
+        // After a hold, the ledger's garbage rests for a part of this time, which must not outlast the run.
+        let eraseMinutes =
+            if has Feature.Erasure || has Feature.Copies then
+                3.0
+            else
+                1440.0
+
+        [
+            nameof options.ClusterId, "simulated"
+            nameof options.ShardCount, settings.FirstShards
+            nameof options.NewClusterLevel, settings.FirstLevel
+            if has Feature.OneAddress then
+                nameof options.AdvertisedHost, "brokers"
+            if has Feature.Zones then
+                nameof options.Rack, $"zone-{number / 3}"
+            nameof options.NodeLease, settings.NodeLease
+            nameof options.CommitInterval, settings.CommitInterval
+            nameof options.CacheBytes, (if has Feature.Zones then 50_000L else 2000L)
+            nameof options.ReadAheadBytes, 3000L
+            nameof options.GroupDefaults, settings.ShareConfigs
+            nameof options.GroupInitialRebalanceDelay, TimeSpan.FromMilliseconds 200.0
+            nameof options.ProducerIdBlockSize, settings.ProducerIdBlockSize
+            nameof options.CompactionInterval, settings.CompactionInterval
+            nameof options.CompactionMemoryBytes, settings.CompactionMemoryBytes
+            nameof options.GarbageGrace, settings.ObjectGrace
+            nameof options.EraseWithin, TimeSpan.FromMinutes eraseMinutes
+            nameof options.DefaultHistory, TimeSpan.FromSeconds(if has Feature.History then 90.0 else 0.0)
+            nameof options.StoreTimeout, settings.BrokerPatience
+            nameof options.Tuning, tuning
+        ]
 
     /// Binds a broker's address. An error in the broker's log fails the run.
-    member internal this.NewStack(host: string, owner: Process) =
-        let report write text = write $"{host}: {text}"
-        let flags = Tansu.CommandLine.BrokerOptions.Defaults
+    member internal this.NewStack(host: string, owner: Process, flags: BrokerOptions, note: string -> unit) =
+        let onError text = judge.Violation $"{host}: {text}"
 
         let stack =
-            BrokerStack(
-                this.Tcp,
-                owner,
-                host,
-                flags,
-                1L <<< 30,
-                report judge.Note,
-                report judge.Violation,
-                Controls.network settings.Control
-            )
+            BrokerStack(this.Tcp, owner, host, flags, 1L <<< 30, note, onError, Controls.network settings.Control)
 
         stack.SetPatience settings.BrokerPatience
         stack
@@ -289,7 +281,7 @@ type internal SimulatedTuning(world: World, onCommitted: int -> int64 -> IReadOn
 type Broker(number: int, world: World) =
     let scheduler, settings, judge = world.Scheduler, world.Settings, world.Judge
     let name = $"broker {number}"
-    let note = Action<string>(fun text -> judge.Note $"{name}: {text}")
+    let note text = judge.Note $"{name}: {text}"
     let mutable incarnation = 0
     let mutable port: LinkPort = null
     let mutable stack: BrokerStack = null
@@ -397,88 +389,74 @@ type Broker(number: int, world: World) =
 
         { Line.Of(this.Process, (fun () -> Faults.none)) with FaultsFor = faultsFor }
 
-    /// Opens the stores and the cluster, as `Broker.StartAsync` of the host does.
-    member private this.Open(time: TimeProvider) =
-        let none, has = CancellationToken.None, settings.Has
-        let patience = StorePatience(StorePatience.OfStart, note, time)
+    member private this.OpenStore (url: string) (options: StoreOptions) token =
+        if url = world.Data.Url then
+            world.OpenStore(world.Data, this.LineTo world.Data, options, token)
+        else
+            let line, options =
+                Controls.line settings.Control scheduler (this.LineTo world.First) options
 
-        let line, storeTime =
-            Controls.line settings.Control scheduler (this.LineTo world.First)
+            world.OpenStore(world.First, line, options, token)
 
-        let storeOptionsWith (clock: StoreClock) =
-            StoreOptions(
-                Clock = clock,
-                OnNotice = note,
-                TimeProvider = storeTime,
-                RequestTimeout = settings.RequestTimeout,
-                Hedges = has Feature.Hedging,
-                S3TrimGrace = TimeSpan.FromSeconds 30.0
-            )
+    member private this.Observer = {
+        new BrokerObserver() with
+            member _.OnServing(broker, _) =
+                Array.Clear checkedShards
+                this.Engine <- broker.Cluster
+                world.LinkChecks.OnLinked(this.Id, number)
 
-        let options =
-            world.OptionsOf(number, time, note, port, SimulatedTuning(world, this.OnCommitted))
+                for shard in broker.Cluster.Shards do
+                    if settings.Follows then
+                        shard.Replica.Follow() |> ignore
 
-        Determinism.set options [
-            nameof options.Disruptions, box stack.Disruptions
-            nameof options.Clients, stack.Listeners
-        ]
-        |> ignore
-
-        if has Feature.Tables then
-            Determinism.set options [ nameof options.Lake, world.OpenLake(this.LineTo world.Lake, time) ]
-            |> ignore
-
-        let ofLogs =
-            if scheduler.FreezesWallClock then
-                let clock = StoreClock time
-                Determinism.set options [ nameof options.StoreClock, clock ] |> ignore
-                storeOptionsWith clock
-            else
-                storeOptionsWith null
-
-        let openData token =
-            world.OpenStore(world.Data, this.LineTo world.Data, storeOptionsWith null, token)
-
-        task {
-            let! first =
-                patience.RunAsync((fun () -> world.OpenStore(world.First, line, ofLogs, none)), none)
-
-            let measured: IStore = new MeasuredStore(first, StoreMeasures time)
-
-            let store: IStore =
-                if has Feature.DataStore then
-                    new TwoStores(measured, new DataStoreConnection(openData, time), 300)
-                else
-                    measured
-
-            return! Engine.OpenAsync(store, options, none)
-        }
+            member _.OnLeaving isStopping =
+                if not isStopping then
+                    judge.Violation $"{name} reopens the cluster, although its store has not changed"
+    }
 
     member this.Start() =
         incarnation <- incarnation + 1
         let skew = TimeSpan.FromMilliseconds(float (scheduler.Random.Next(-5000, 5000)))
         let own = world.NewProgram($"{name}.{incarnation}", skew)
+
+        let flags =
+            BrokerOptions.Defaults
+                .With(BrokerFlags.StorageEngine, world.First.Url)
+                .With(
+                    BrokerFlags.DataStore,
+                    (if settings.Has Feature.DataStore then
+                         world.Data.Url
+                     else
+                         null)
+                )
+
         this.Process <- own
-        stack <- world.NewStack(name, own)
+        stack <- world.NewStack(name, own, flags, note)
         isStopping <- false
-        Array.Clear checkedShards
 
         if number > settings.Brokers - settings.Links.Linked then
             port <- world.NewPort(number, own)
+            stack.OpenLinks <- fun () -> port
+
+        if settings.Has Feature.Tables then
+            stack.OpenLake <- fun () -> world.OpenLake(this.LineTo world.Lake, own.Time)
+
+        let tuned () =
+            world.OptionsOf(number, SimulatedTuning(world, this.OnCommitted))
 
         let run () =
             task {
                 try
-                    let! engine = this.Open own.Time
-                    this.Engine <- engine
-                    world.LinkChecks.OnLinked(this.Id, number)
-                    stack.Serve engine
+                    do!
+                        stack.Run(
+                            StoreOpener(fun url options token -> this.OpenStore url options token),
+                            tuned,
+                            this.Observer
+                        )
 
-                    for shard in engine.Shards do
-                        if settings.Follows then
-                            shard.Replica.Follow() |> ignore
-
-                    do! engine.Completion
+                    judge.Findings.Count "brokers stopped in order"
+                    this.Crash()
+                    this.StartLater()
                 with
                 | :? StoreUnavailableException when isNull this.Engine ->
                     this.Crash()
@@ -506,19 +484,11 @@ type Broker(number: int, world: World) =
         scheduler.After(world.First.Process, TimeSpan.FromSeconds(scheduler.Random.NextDouble() * 10.0), start)
 
     /// Stops the broker as SIGTERM does, and starts it later.
-    member this.StopInOrder(grace: TimeSpan) =
-        let stop () =
-            task {
-                do! stack.Stop grace
-                judge.Findings.Count "brokers stopped in order"
-                this.Crash()
-                this.StartLater()
-            }
-
+    member this.StopInOrder() =
         if not (isNull this.Engine) && not isStopping then
             judge.Note $"{name} stops in order"
             isStopping <- true
-            scheduler.Spawn(this.Process, stop) |> ignore
+            this.Process.Post((fun _ -> stack.Stop()), null)
 
 /// Brokers with their world.
 [<Sealed>]

@@ -148,8 +148,8 @@ module Controls =
     let named (name: string) =
         Sound :: all |> List.find (fun control -> $"{control}" = name)
 
-    /// Returns a broker's way to its store, and the store's clock.
-    let line control (scheduler: Scheduler) (line: Line) : Line * TimeProvider =
+    /// Returns a broker's way to its store, and the store's options.
+    let line control (scheduler: Scheduler) (line: Line) (options: StoreOptions) : Line * StoreOptions =
         let clock, unsure = StoppedClock line.Owner.Time, HashSet<string>()
         let written = Task.FromResult "0"
 
@@ -196,10 +196,14 @@ module Controls =
         if control = NoLookBefore then
             clock.At <- Some clock.Moment
 
-        if control = Sound then
-            line, line.Owner.Time
-        else
-            { line with Put = put; HidesTime = (control = NoLookBefore) }, clock
+        let stopped = [ nameof options.TimeProvider, box clock; nameof options.Clock, null ]
+
+        match control with
+        | NoLookBefore
+        | NoLookAfter ->
+            { line with Put = put; HidesTime = (control = NoLookBefore) },
+            Determinism.set (options.``<Clone>$`` ()) stopped
+        | _ -> { line with Put = put }, options
 
     /// Turns request tickets off for the controls that they would hide.
     let internal network control (options: Tansu.Broker.Network.ConnectionOptions) =

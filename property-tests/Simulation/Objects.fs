@@ -80,9 +80,12 @@ type Bucket(url: string, scheduler: Scheduler, count: string -> unit) =
     member _.Count name = count name
     member val Process = scheduler.NewProcess(url, TimeSpan.Zero)
 
+    /// Draws the clock error of the server that handles a request.
+    member val Skew = (fun () -> TimeSpan.Zero) with get, set
+
     /// The server's clock, which HTTP shows in whole seconds.
     member this.Now =
-        DateTimeOffset.FromUnixTimeSeconds(this.Process.Time.GetUtcNow().ToUnixTimeSeconds())
+        DateTimeOffset.FromUnixTimeSeconds((this.Process.Time.GetUtcNow() + this.Skew()).ToUnixTimeSeconds())
 
     /// Runs for every new version of an object before any process can see it.
     member val OnWritten: string -> byte[] -> unit = (fun _ _ -> ()) with get, set

@@ -13,9 +13,9 @@ open Tansu.Engine
 open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host
 open Tansu.CommandLine
-open Tansu.Broker.Handlers
+open Tansu.Broker.Runtime
+open Tansu.Broker.Settings
 open Tansu.Host.Http
 open Tansu.Broker.Memory
 open Tansu.Host.Network
@@ -171,29 +171,40 @@ let private serveAt (clock: TimeProvider) (flags: string list) (port: int) (body
 
         let log = Serilog.Core.Logger.None
         let memory = MemoryPlan.For(options, 1L <<< 30)
-        use listeners = new SocketListeners(BrokerWiring.NetworkOf(options, memory), log)
+
+        use listeners =
+            new SocketListeners(BrokerWiring.Limit(NetworkOptions(), options, memory), log)
+
         listeners.Bind options.Listeners
+        let settings = BrokerSettings.From(options, memory, [| listeners.All[0].Listener |])
 
-        use! broker =
-            Broker.StartAsync(
-                options,
-                memory,
-                [| listeners.All[0].Listener |],
-                log,
-                clock,
-                null,
-                CancellationToken.None
-            )
+        let serving =
+            TaskCompletionSource<_> TaskCreationOptions.RunContinuationsAsynchronously
 
-        listeners.Start(BrokerWiring.DispatcherOf(broker.Core, HandlerList.Create broker.Core))
+        let observer = {
+            new BrokerObserver() with
+                member _.OnServing(broker, _) = serving.SetResult broker
+        }
+
+        use stop = new CancellationTokenSource()
+
+        use runtime =
+            new BrokerRuntime(BrokerPorts(settings, memory, listeners, log, clock, Observer = observer))
+
+        let running = runtime.RunAsync stop.Token
+        let! first = Task.WhenAny(running :> Task, serving.Task)
+        do! first
 
         use registry =
             new HttpPort(options.Get BrokerFlags.SchemaRegistryListenerUrl, "the registry", null, 100, log, clock)
 
-        let site = Tansu.Web.WebWiring.RegistryOf((fun () -> broker.Core), options, true)
+        let site =
+            Tansu.Web.WebWiring.RegistryOf((fun () -> serving.Task.Result), options, true)
+
         registry.Start(fun _ -> site)
         do! body ()
-        do! listeners.StopAsync BrokerCommand.Grace
+        stop.Cancel()
+        do! running :> Task
     }
 
 /// Compares the values of a site's store, fork and backup. Then goes on with its features, before and after the format

@@ -35,8 +35,7 @@ public sealed class StoredKeys(IBlobStore first, IBlobStore all, TimeProvider cl
             _ = DeleteAsync(key);
             return true;
         }
-        catch (Exception failure) when (failure is BlobMissingException or StoreUnavailableException
-            or StoreRefusedException or OperationCanceledException or ObjectDisposedException)
+        catch (Exception failure) when (failure is StoreException or OperationCanceledException or ObjectDisposedException)
         {
             if (isWrite)
             {

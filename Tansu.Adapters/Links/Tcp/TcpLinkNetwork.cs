@@ -78,7 +78,7 @@ public sealed class TcpLinkNetwork(Socket listener, string address, StoredKeys k
 
     private static bool IsFailure(Exception failure) => TcpLink.IsEnd(failure)
         || failure is OperationCanceledException or AuthenticationException or CryptographicException
-            or ArgumentException or StoreUnavailableException or StoreRefusedException or BlobMissingException;
+            or ArgumentException or StoreException;
 
     private static async Task<NetworkStream> KnockAsync(Socket socket, LinkAddress target)
     {

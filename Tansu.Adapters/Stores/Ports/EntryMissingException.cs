@@ -4,7 +4,7 @@ namespace Tansu.Adapters.Stores;
 /// <param name="logName">The log's name.</param>
 /// <param name="number">The number of the missing entry.</param>
 public sealed class EntryMissingException(string logName, long number)
-    : Exception($"Entry {number} is not in log {logName}.")
+    : MissingException($"Entry {number} is not in log {logName}.")
 {
     /// <summary>The log's name.</summary>
     public string LogName { get; } = logName;

@@ -32,6 +32,21 @@ public interface IStore : IAsyncDisposable
     /// <summary>The data store, with the objects that are not in <see cref="FirstBlobs"/>; null if none.</summary>
     DataStoreConnection? Data => null;
 
+    /// <summary>The store of the logs alone.</summary>
+    IStore First => this;
+
+    /// <summary>The room on the disk or in memory; null if the store does not track it.</summary>
+    DiskRoom? Room => null;
+
+    /// <summary>The database's timeline; 0 if unknown, and for other stores.</summary>
+    long Timeline => 0;
+
+    /// <summary>Faults when another broker takes the directory, or the database rolls back; null if neither can.</summary>
+    Task? Lost => null;
+
+    /// <summary>Counts the requests that an object store charges for; null for other stores.</summary>
+    S3Requests? Requests => null;
+
     /// <summary>The measures of the requests to the store of the logs; null if they are not measured.</summary>
     StoreMeasures? Measures => null;
 

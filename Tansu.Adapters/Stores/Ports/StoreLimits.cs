@@ -26,6 +26,9 @@ public sealed record StoreLimits(int InlinePayloadBytes, TimeSpan DefaultCommitI
     /// </remarks>
     public int DataObjectBytes { get; init; }
 
+    /// <summary>Payloads from this length on go to a data store at once: their bytes outlast any round trip.</summary>
+    public int LargePayloadBytes { get; init; } = 4 * 1024 * 1024;
+
     /// <summary>
     /// Bytes to read in advance for a partition, and the size of such a read, where it costs a round trip. 0 for none.
     /// </summary>

@@ -8,7 +8,7 @@ namespace Tansu.Adapters.Stores;
 /// <param name="message">A line that names the problem and the remedy.</param>
 /// <param name="innerException">The driver's own error, if any.</param>
 public class StoreRefusedException(string message, Exception? innerException = null)
-    : Exception(message, innerException)
+    : StoreException(message, innerException)
 {
     /// <summary>Whether stored bytes are not those that were written.</summary>
     public bool IsDamage { get; init; }

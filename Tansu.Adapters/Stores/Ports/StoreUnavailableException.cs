@@ -10,7 +10,7 @@ namespace Tansu.Adapters.Stores;
 /// <param name="message">A line that says what failed, and why.</param>
 /// <param name="innerException">The driver's own error, if any.</param>
 public class StoreUnavailableException(string message, Exception? innerException = null)
-    : Exception(message, innerException)
+    : StoreException(message, innerException)
 {
     /// <summary>
     /// Whether the store wrote nothing for want of room (a full disk, a quota). An operator must make room first, so a

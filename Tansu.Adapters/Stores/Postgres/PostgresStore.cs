@@ -50,7 +50,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
     public long Timeline => _connections.Guard.Timeline;
 
     /// <inheritdoc cref="PostgresGuard.Ended"/>
-    public Task RolledBack => _connections.Guard.Ended;
+    public Task Lost => _connections.Guard.Ended;
 
     /// <summary>
     /// Opens a database, and creates the tables if necessary. Any number of brokers may do so at the same time.

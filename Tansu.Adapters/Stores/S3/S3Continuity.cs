@@ -120,7 +120,7 @@ internal sealed class S3Continuity(S3Client client, S3Keys keys, S3Entries entri
             }
         }
         catch (Exception failure)
-            when (failure is StoreUnavailableException or StoreRefusedException or OperationCanceledException)
+            when (failure is StoreException or OperationCanceledException)
         {
             client.Notice($"Cannot verify the last write to log {logName}. After a restore, run tansu check.");
         }

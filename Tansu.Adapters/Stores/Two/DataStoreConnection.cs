@@ -27,7 +27,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
     public StoreMeasures Measures { get; } = new(timeProvider);
 
     /// <summary>The requests that an object store charges for; null for another store, and before it is open.</summary>
-    public S3Requests? Requests => (_store as S3Store)?.Requests;
+    public S3Requests? Requests => _store?.Requests;
 
     /// <inheritdoc cref="IStore.Buckets"/>
     public IEnumerable<BucketPolicies> Buckets => _store?.Buckets ?? [];
@@ -42,11 +42,12 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
 
     /// <summary>Opens the data store of a URL (<c>--data-store</c>).</summary>
     /// <exception cref="StoreRefusedException">The store refuses. The message names the flag.</exception>
-    public static async Task<IStore> OpenAsync(string url, StoreOptions options, CancellationToken cancellationToken)
+    public static async Task<IStore> OpenAsync(
+        string url, StoreOptions options, CancellationToken cancellationToken, StoreOpener? open = null)
     {
         try
         {
-            return await StoreUrl.OpenAsync(url, options with { MayBeEmpty = true }, cancellationToken);
+            return await (open ?? StoreUrl.OpenAsync)(url, options with { MayBeEmpty = true }, cancellationToken);
         }
         catch (StoreRefusedException refused)
         {
@@ -164,16 +165,7 @@ public sealed class DataStoreConnection(Func<CancellationToken, Task<IStore>> op
         }
 
         Attached ??= (label!.Id, store.Description);
-        _ = WatchAsync(store);
+        _ = store.Lost?.ContinueWith(_failure.TrySetFromTask, TaskScheduler.Default);
         return store.Blobs;
-    }
-
-    private async Task WatchAsync(IStore store)
-    {
-        if (store is FileStore directory)
-        {
-            await directory.Lost.Settled();
-            _failure.TrySetFromTask(directory.Lost);
-        }
     }
 }

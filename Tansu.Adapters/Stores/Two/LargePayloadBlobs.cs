@@ -53,7 +53,7 @@ internal sealed class LargePayloadBlobs(IBlobStore first, IBlobStore data, TimeP
             return true;
         }
         catch (Exception failure) when (!cancellationToken.IsCancellationRequested
-            && failure is StoreUnavailableException or StoreRefusedException or OperationCanceledException)
+            && failure is StoreException or OperationCanceledException)
         {
             // Passes meet the same failure, and report it.
             _failure = new Failure(clock.GetTimestamp());

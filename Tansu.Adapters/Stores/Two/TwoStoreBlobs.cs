@@ -70,12 +70,12 @@ internal sealed class TwoStoreBlobs(IBlobStore first, IBlobStore data) : IBlobSt
 
     /// <summary>Moves the oldest objects of the first store to the data store. Any number of brokers may.</summary>
     /// <param name="prefix">The beginning of the objects' names.</param>
-    /// <param name="before">Objects that were written at this time or later stay.</param>
+    /// <param name="mayMove">Whether an object may leave the first store.</param>
     /// <param name="memoryBytes">The most bytes to move, unless a single object has more.</param>
     /// <param name="cancellationToken">Abandons the move. Objects may then be in both stores.</param>
     /// <returns>The number of the moved objects, and their bytes.</returns>
     public async Task<(int Objects, long Bytes)> MoveAsync(
-        string prefix, DateTimeOffset before, long memoryBytes, CancellationToken cancellationToken)
+        string prefix, Func<BlobInfo, bool> mayMove, long memoryBytes, CancellationToken cancellationToken)
     {
         const int MostAtOnce = 16;
         var (chosen, bytes) = (new List<BlobInfo>(), 0L);
@@ -86,7 +86,7 @@ internal sealed class TwoStoreBlobs(IBlobStore first, IBlobStore data) : IBlobSt
                 break;
             }
 
-            if (found.LastModified < before && !DataObjectName.IsForeign(found.Name))
+            if (mayMove(found) && !DataObjectName.IsForeign(found.Name))
             {
                 chosen.Add(found);
                 bytes += found.Length;
@@ -95,6 +95,22 @@ internal sealed class TwoStoreBlobs(IBlobStore first, IBlobStore data) : IBlobSt
 
         await Task.WhenAll(chosen.Select(found => MoveAsync(found, cancellationToken)));
         return (chosen.Count, bytes);
+    }
+
+    /// <summary>Copies those of some objects, given with their lengths, to the first store that it lacks.</summary>
+    public async Task CopyBackAsync(string prefix, Dictionary<string, int> lengths, CancellationToken token)
+    {
+        await foreach (var found in first.ListAsync(prefix, token))
+        {
+            lengths.Remove(found.Name);
+        }
+
+        foreach (var (name, length) in lengths)
+        {
+            var content = new byte[length];
+            await data.ReadAsync(name, 0, content, token);
+            await first.PutAsync(name, new(content), token);
+        }
     }
 
     private async Task MoveAsync(BlobInfo found, CancellationToken cancellationToken)

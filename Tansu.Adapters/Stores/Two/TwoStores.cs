@@ -9,17 +9,13 @@ public sealed class TwoStores : IStore, ILogSignal
     /// <summary>A read from the data store costs a round trip, whatever the first store is.</summary>
     private const int ReadAheadBytes = 4 * 1024 * 1024;
 
-    /// <summary>From this length on, the bytes of a payload take longer than the round trip to either store.</summary>
-    private const int LargePayloadBytes = 4 * 1024 * 1024;
-
     /// <summary>Joins two stores. The data store has to be connected before objects are used.</summary>
     /// <param name="first">The store of the logs, the marks and the cluster object.</param>
     /// <param name="data">The data store.</param>
-    /// <param name="largePayloadBytes">The least length of a payload that goes to the data store at once.</param>
-    public TwoStores(IStore first, DataStoreConnection data, int largePayloadBytes = LargePayloadBytes)
+    public TwoStores(IStore first, DataStoreConnection data)
     {
         (First, Data) = (first, data);
-        PayloadBlobs = new LargePayloadBlobs(first.Blobs, data, data.Clock, largePayloadBytes);
+        PayloadBlobs = new LargePayloadBlobs(first.Blobs, data, data.Clock, first.Limits.LargePayloadBytes);
         Blobs = new TwoStoreBlobs(first.Blobs, data);
         Limits = first.Limits with { ReadAheadBytes = Math.Max(first.Limits.ReadAheadBytes, ReadAheadBytes) };
     }

@@ -63,7 +63,7 @@ internal sealed class StepGuard(CompactionScope scope)
             await step();
             return true;
         }
-        catch (Exception failure) when (FailedReads < mostFailures && RecordsReader.IsFailure(failure))
+        catch (Exception failure) when (FailedReads < mostFailures && failure is StoreException)
         {
             scope.Writer.Forget();
             if (!await IsUnreadableAsync(failure))
@@ -99,7 +99,7 @@ internal sealed class StepGuard(CompactionScope scope)
                 _ => !scope.Replica.Completion.IsCompleted,
             };
         }
-        catch (Exception ofLedger) when (RecordsReader.IsFailure(ofLedger))
+        catch (StoreException)
         {
             return true;
         }

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Tansu.Adapters.Stores;
 using Tansu.Domain;
 
 namespace Tansu.Engine.Reading;
@@ -150,7 +151,7 @@ public sealed class ReadAheadPlan
                 }
             }
         }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure))
+        catch (StoreException)
         {
             // The fetch that needs the index page reports the failure.
         }

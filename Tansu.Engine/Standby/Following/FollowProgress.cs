@@ -143,7 +143,7 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
         _roundsToCompare = failure is StoreUnavailableException or TimeoutException ? _roundsToCompare - 1 : 0;
 
         // A store's own words may name its user or access key, so only the log gets them.
-        var isGone = failure is EntryMissingException or BlobMissingException;
+        var isGone = failure is MissingException;
         var problem = failure is RestoreException ? failure.Message
             : isGone ? "The standby missed log entries that have since been deleted. It is resynchronizing, reusing "
                 + "its existing objects."

@@ -66,7 +66,7 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
                 await RunRoundAsync(token);
                 return _isAttached;
             }
-            catch (Exception gone) when (gone is EntryMissingException or BlobMissingException
+            catch (Exception gone) when (gone is MissingException
                 && IsStuck && tries < All.Length)
             {
                 scope.Options.OnNotice?.Invoke(

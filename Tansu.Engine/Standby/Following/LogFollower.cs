@@ -245,7 +245,7 @@ internal abstract class LogFollower<TState, TEvent>(
         {
             await work();
         }
-        catch (Exception failure) when (failure is EntryMissingException or BlobMissingException or RestoreException
+        catch (Exception failure) when (failure is MissingException or RestoreException
             or StoreRefusedException { IsDamage: true })
         {
             _stuckAt = target.End.Entry;

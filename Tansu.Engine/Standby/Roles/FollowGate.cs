@@ -72,13 +72,7 @@ internal sealed class FollowGate(FollowScope scope)
         var place = await LocateSourceAsync(token);
         var source = await PairLocations.JudgeAsync(Target.Store, Target.Facts, Source.Facts, token);
         var target = await PairLocations.JudgeAsync(Source.Store, Source.Facts, Target.Facts, token);
-        var step = PairMachine.follow(source, target, ancestry, place);
-
-        // A copy on another machine looks like a moved store, so only the operator's word lets that fence.
-        var isUnconfirmed = place == Whereabouts.Moved && scope.SourcePlace?.MovedFrom is null;
-        return step == FollowStep.FenceTarget && target.CatalogRole == StoreRole.Open && isUnconfirmed
-            ? FollowStep.RejectUnverified
-            : step;
+        return PairMachine.follow(source, target, ancestry, place);
     }
 
     private async Task<Whereabouts> LocateSourceAsync(CancellationToken token)

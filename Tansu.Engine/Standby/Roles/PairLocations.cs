@@ -85,19 +85,10 @@ internal sealed record PairLocations(string OwnUrl, string PartnerUrl, Guid Part
         }
     }
 
-    /// <summary>Returns another store's facts. Its promotion counts only if it is the recorded partner.</summary>
-    /// <param name="store">The store that the promotion would fence. It is read only if there is a promotion.</param>
-    /// <param name="own">The facts of that store.</param>
-    /// <param name="other">The other store's facts.</param>
-    /// <param name="token">Cancels the read.</param>
+    /// <summary>Returns another store's facts, as <see cref="PairMachine.recognize"/> sees them.</summary>
     public static async Task<StoreFacts> JudgeAsync(
-        IStore store, StoreFacts own, StoreFacts other, CancellationToken token) =>
-        own.CatalogRole == StoreRole.Open
-        && PairMachine.isSuperseded(own, other)
-        && await ReadAsync(store, token) is { } known
-        && known.PartnerId != other.OwnStoreId
-            ? PairMachine.disown(own, other)
-            : other;
+        IStore store, StoreFacts own, StoreFacts other, CancellationToken token) => PairMachine.recognize(
+        PairMachine.mayFence(own, other) ? (await ReadAsync(store, token))?.PartnerId : null, own, other);
 
     /// <summary>Whether a store has the partner's endpoint. A command may open it without its data store.</summary>
     public bool Describes(TrackedStore partner) =>

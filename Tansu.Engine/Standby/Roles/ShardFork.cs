@@ -117,7 +117,7 @@ internal sealed class ShardFork(
                 ? batch.Crc
                 : null;
         }
-        catch (Exception failure) when (RecordsReader.IsFailure(failure) && failure is not StoreUnavailableException)
+        catch (Exception failure) when (failure is MissingException or StoreRefusedException)
         {
             return null;
         }

@@ -25,7 +25,7 @@ internal static class StoreLocator
 
         if (place.MovedFrom is { } confirmed && IsAt(place.Beside(confirmed), recordedUrl))
         {
-            return Whereabouts.Moved;
+            return Whereabouts.Confirmed;
         }
 
         // Two URLs lead to one store only if an object written through one appears under the other.

@@ -51,7 +51,7 @@ internal sealed class TrialCommand(TrialTask task, CommandOutput output, string 
     }
 
     private static bool IsOfStore(Exception failure) =>
-        failure is StoreRefusedException or StoreUnavailableException or IOException or UnauthorizedAccessException;
+        failure is StoreException or IOException or UnauthorizedAccessException;
 
     private async Task TryAsync(CancellationToken stop)
     {
@@ -152,9 +152,9 @@ internal sealed class TrialCommand(TrialTask task, CommandOutput output, string 
     private async Task<IStore> OpenAsync(ScratchPlace place, StoreOptions options, CancellationToken stop)
     {
         var store = await StoreUrl.OpenAsync(place.Url, options, stop);
-        if (store is S3Store counted)
+        if (store.Requests is not null)
         {
-            _report.Opened.Add(counted);
+            _report.Opened.Add(store);
         }
 
         return store;

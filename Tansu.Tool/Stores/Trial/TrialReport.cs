@@ -23,7 +23,7 @@ internal sealed class TrialReport(CommandOutput output, string version)
     public TrialBroker[] Brokers { get; set; } = [];
 
     /// <summary>The stores that the command has opened itself, whose requests cost too.</summary>
-    public List<S3Store> Opened { get; } = [];
+    public List<IStore> Opened { get; } = [];
 
     /// <summary>The promises that were broken.</summary>
     public List<string> Faults { get; } = [];
@@ -122,7 +122,7 @@ internal sealed class TrialReport(CommandOutput output, string version)
             "tansu_store_bytes_total");
         var (puts, gets) = (Total(DataRequests, "put_object"), Total(DataRequests, "read_object"));
         Add(DataStore, new(puts, gets, 0, 0, Total(DataRequests, "delete_objects")), "tansu_data_store_bytes_total");
-        Opened.ForEach(store => Add(store.Description, store.Requests.Snapshot(), bytes: ""));
+        Opened.ForEach(store => Add(store.Description, store.Requests!.Snapshot(), bytes: ""));
         return (requests, dollars, string.Join(" and ", sources));
 
         long Sent(string kind) => Total($"tansu_store_requests_total{{kind=\"{kind}\"}}");

@@ -318,7 +318,7 @@ let private listing =
 
             while! listing.MoveNextAsync() do
                 listed.Add listing.Current.Name
-                let! _ = both.MoveAsync("", DateTimeOffset.MaxValue, 2L, none)
+                let! _ = both.MoveAsync("", (fun _ -> true), 2L, none)
                 ()
 
             Expect.equal (String.concat "" listed) "abcdefg" "the listing"

@@ -105,6 +105,9 @@ let private catchUp (view: View) (source: Place) (target: Place) =
     |> Option.map Record
     |> Option.orElseWith (fun () -> copy view source target)
 
+let private recognize (own: Store) (other: StoreFacts) =
+    PairMachine.recognize (own.Locations |> Option.map _.PartnerId |> Option.toNullable) (factsOf own) other
+
 let private fence (view: View) (old: Place) (promoted: Place) =
     match view.Read old, view.Read promoted with
     | Some own, Some other when own.IsOpen && PairMachine.isSuperseded (factsOf own) (factsOf other) ->
@@ -127,7 +130,12 @@ let private start (rules: Rules) (view: View) (flags: Flags) : Step option =
         let isPaired =
             view.Read second |> Option.exists (fun store -> store.Metadata.NotedAt > 0L)
 
-        let one, other = sight view flags.First, sight view second
+        let one = sight view flags.First
+
+        let other =
+            match view.Read flags.First, sight view second with
+            | Some own, StoreSight.Seen facts -> StoreSight.Seen(recognize own facts)
+            | _, found -> found
 
         let confine step =
             match view.Read second with
@@ -243,7 +251,11 @@ let step (rules: Rules) (view: View) (flags: Flags) (phase: Phase) : Step option
         | Some _, Some other -> round rules view own other phase
         | None, Some other when
             view.Read other
-            |> Option.exists (factsOf >> PairMachine.hasTakenOver (factsOf atStart.Value))
+            |> Option.exists (
+                factsOf
+                >> recognize atStart.Value
+                >> PairMachine.hasTakenOver (factsOf atStart.Value)
+            )
             ->
             Some(Nothing, Starting)
         | _ -> None

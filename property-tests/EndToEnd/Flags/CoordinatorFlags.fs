@@ -6,9 +6,12 @@ open System.Threading
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
-open Tansu.Host
 open Tansu.CommandLine
+open Tansu.Broker.Core
 open Tansu.Broker.Memory
+open Tansu.Broker.Network
+open Tansu.Broker.Runtime
+open Tansu.Broker.Settings
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.GroupRig
@@ -40,8 +43,12 @@ let private startIn (rig: Rig) (flags: string list) =
     let memory = MemoryPlan.For(options, 1L <<< 30)
     let log = Serilog.Core.Logger.None
 
+    let settings = BrokerSettings.From(options, memory, Array.ofList options.Listeners)
+
     let start () =
-        Broker.StartAsync(options, memory, options.Listeners, log, owner.Time, null, CancellationToken.None)
+        let listeners = new KafkaListeners(ConnectionOptions owner.Time, log)
+        let ports = BrokerPorts(settings, memory, listeners, log, owner.Time)
+        OpenCluster.OpenAsync(ports, Reopening(), CommitRetries owner.Time, null, CancellationToken.None)
 
     task {
         let! broker = rig.Scheduler.Spawn(owner, start)

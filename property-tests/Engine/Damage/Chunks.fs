@@ -58,7 +58,7 @@ type private Bench() =
                     .Joined()
                     .ToArray()
             )
-        with failure when RecordsReader.IsFailure failure ->
+        with :? Tansu.Adapters.Stores.StoreException as failure ->
             Error failure.Message
 
 let private withChunks (chunks: Chunk list) = {

@@ -144,7 +144,7 @@ let fetchAll (cluster: Cluster) =
                 else
                     Expect.equal bytes (batchAt offset) $"the batch at offset {offset}"
                     found.Add(offset, Right)
-            with failure when RecordsReader.IsFailure failure ->
+            with :? Tansu.Adapters.Stores.StoreException as failure ->
                 found.Add(offset, Named)
 
         return List.ofSeq found

@@ -192,7 +192,11 @@ type Pod(cluster: Cluster, node: string, host: string, servicePort: int, isBehin
             float (text "terminationGracePeriodSeconds" spec)
             - float (text "lifecycle/preStop/sleep/seconds" container)
 
-        Expect.isGreaterThan left Tansu.Host.BrokerCommand.StopTimeout.TotalSeconds "seconds from SIGTERM to SIGKILL"
+        Expect.isGreaterThan
+            left
+            Tansu.Broker.Runtime.BrokerRuntime.StopTimeout.TotalSeconds
+            "seconds from SIGTERM to SIGKILL"
+
         Expect.equal (fst (broker.Terminate())) 0 $"the exit code after: {broker.Log}"
 
     interface IDisposable with

@@ -10,7 +10,7 @@ open Tansu.Tool.Consistency
 
 let private topic = "events"
 let private anyone = "User:ANONYMOUS"
-let private allOperations, writeOperation = 2y, 4y
+let private allOperations, readOperation, writeOperation = 2y, 3y, 4y
 
 let private partitionsOf (bed: Testbed) = [ for index in 0 .. bed.Plan.PartitionCount - 1 -> Partition(topic, index) ]
 
@@ -86,6 +86,9 @@ let setUp (bed: Testbed) =
             yield _.SetQuota(null, "consumer_byte_rate", Some 1000.0)
     ]
 
+let revokeStartupAcl bed =
+    administer bed [ _.SetAcl("payroll", "User:former", readOperation, true, false) ]
+
 let denyWrites bed isDenied =
     administer bed [ _.SetAcl(topic, anyone, writeOperation, false, isDenied) ]
 
@@ -123,6 +126,20 @@ let private workload (bed: Testbed) role context =
     | Produces delivery -> Workloads.produce context (producerPlan bed delivery)
     | Consumes readCommitted -> Workloads.consume context (partitionsOf bed) readCommitted
     | Deletes -> Workloads.deleteRecords context (partitionsOf bed)
+    | CommitsAsync ->
+        let library =
+            if bed.Has RetriesUnrecognized then
+                Java
+            else
+                context.Library
+
+        let report =
+            if bed.Plan.Injects LostTail then
+                ignore
+            else
+                bed.Findings.Violation
+
+        AsyncCommitter.run { context with Library = library } (partitionsOf bed).Head report
 
 let private withNewClients (context: ClientContext) (work: ClientContext -> Task<unit>) =
     task {

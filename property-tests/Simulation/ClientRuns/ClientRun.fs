@@ -6,10 +6,38 @@ open Tansu.PropertyTests.Simulation
 
 let firstSeed = 1_100_000_000
 
+/// The seeds from this one on have tiered storage, skewed servers, asynchronous commits and `--apply`.
+let firstLaterSeed = 1_200_000_000
+
 let firstTinySeed = 1_300_000_000
 
 let hasSeed seed =
     seed >= firstSeed && seed < 1_400_000_000
+
+/// Returns the function that draws a seed's plan.
+let drawOf seed =
+    if seed < firstLaterSeed then Planner.draw
+    elif seed < firstTinySeed then Planner.drawWithLaterFeatures
+    else Planner.drawWithTinyState
+
+/// Whether a state is without the groups of `CommitsAsync`. A group that the newest entry has changed is not idle yet.
+let private hasArchivedGroups (current: Tansu.Log.Published<Tansu.Domain.ShardState>) =
+    current.State.Groups
+    |> Seq.filter _.Key.StartsWith(Clients.AsyncCommitter.groupPrefix)
+    |> Seq.forall (fun (KeyValue(_, group)) -> group.Offsets.IsEmpty || group.EmptySinceMs >= current.TimeMs)
+
+let private areGroupsArchived (nodes: Node list) =
+    nodes
+    |> Seq.choose _.Cluster
+    |> Seq.collect (fun cluster -> cluster.Shards |> Seq.map _.Replica.Current |> Seq.indexed)
+    |> Seq.groupBy fst
+    |> Seq.forall (snd >> Seq.map snd >> Seq.maxBy _.EntryNumber >> hasArchivedGroups)
+
+let private hasStartupAcl (node: Node) =
+    node.Cluster
+    |> Option.exists (fun cluster ->
+        cluster.Catalog.Security.Acls.Keys
+        |> Seq.exists (fun one -> one.Name = "payroll"))
 
 /// The time for each step after the faults have ended. Retransmissions alone can take two minutes.
 let private patienceMs = 180_000
@@ -27,9 +55,20 @@ let private live (bed: Testbed) () =
                 bed.Findings.Violation $"no progress in {goal}"
         }
 
+    let until (holds: unit -> bool) =
+        task {
+            while not (holds ()) do
+                do! bed.Sleep 500
+        }
+
     task {
         nodes |> List.iter _.Start()
         do! expect "setup" 0 (Applications.setUp bed)
+
+        if plan.Has StartupFile then
+            do! expect "starting" 0 (until (fun () -> List.forall hasStartupAcl nodes))
+            do! expect "revoking" 0 (Applications.revokeStartupAcl bed)
+
         bed.StartTimeline()
 
         let work =
@@ -45,6 +84,10 @@ let private live (bed: Testbed) () =
         for node in nodes do
             do! expect $"producing to {node.Host}" 0 (Applications.probe bed node.Number)
 
+        if plan.Has TinyState then
+            do! expect "archiving groups" 0 (until (fun () -> areGroupsArchived nodes))
+
+        nodes |> List.iter _.CheckClock()
         let reader = List.randomChoiceWith bed.Random nodes
 
         // A restarted broker shows what the store has, and a running one what it has cached.
@@ -53,6 +96,10 @@ let private live (bed: Testbed) () =
             reader.Start()
 
         do! expect "reading" 0 (Applications.readToEnd bed reader.Number)
+
+        if hasStartupAcl reader then
+            bed.Findings.Violation "a revoked ACL is back"
+
         bed.Findings.Remember bed.History.Now
         Verdict.check bed
     }
@@ -64,13 +111,7 @@ let private isBug (thrown: exn) =
     && not (System.Environment.StackTrace.Contains "S3Entries.CheckRange")
 
 let run (isTold: bool) (trial: Trial) =
-    let draw =
-        if trial.Seed < firstTinySeed then
-            Planner.draw
-        else
-            Planner.drawWithTinyState
-
-    let plan, parts, random = Trial.plan draw Plan.parts trial
+    let plan, parts, random = Trial.plan (drawOf trial.Seed) Plan.parts trial
     let scheduler = Scheduler(random, 1_000_000)
     let findings = Findings((fun () -> scheduler.Now), isTold)
 

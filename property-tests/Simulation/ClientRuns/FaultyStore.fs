@@ -30,6 +30,9 @@ type FaultyStore(scheduler: Scheduler, findings: Findings, isActive: FaultKind -
     /// Corrupt and missing objects, by the ETag of the intact version.
     let damaged = Dictionary<string, StoredObject option>()
 
+    /// The content of objects before they were corrupted, by key.
+    let intact = Dictionary<string, byte[]>()
+
     let mutable hasRolledBack = false
 
     let applyAfter (maxMs: int) name key =
@@ -68,6 +71,7 @@ type FaultyStore(scheduler: Scheduler, findings: Findings, isActive: FaultKind -
     let flipBit (found: StoredObject) =
         let content, position = Array.copy found.Content, random.Next found.Content.Length
         content[position] <- content[position] ^^^ (1uy <<< random.Next 8)
+        intact[found.Key] <- found.Content
         findings.Note $"byte {position} of {found.Key} is corrupt"
         { found with Content = content }
 
@@ -85,6 +89,7 @@ type FaultyStore(scheduler: Scheduler, findings: Findings, isActive: FaultKind -
                     applyAfter 500 "late writes after the trim" key
 
     member _.Bucket = bucket
+    member val Data = Bucket("s3://data", scheduler, findings.Count)
 
     /// Whether a restore is in progress. No broker reaches the bucket meanwhile.
     member val IsRestoring = false with get, set
@@ -121,6 +126,10 @@ type FaultyStore(scheduler: Scheduler, findings: Findings, isActive: FaultKind -
                 TransferTime = transferTime
                 Read = read
         }
+
+    /// Reads an object in the data store. The operator repairs the copies of corrupt objects too.
+    member _.ReadData(found: StoredObject) =
+        Some { found with Content = intact.GetValueOrDefault(found.Key, found.Content) }
 
     /// Damages half of the objects. No entry goes missing, since that is `LostTail` at the end of a log.
     member _.Damage kind =

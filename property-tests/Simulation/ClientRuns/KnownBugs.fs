@@ -1,4 +1,4 @@
-/// The data bugs of 0.3.0 that client runs must find when a control puts them back.
+/// The released bugs that client runs must find when a control puts them back.
 module Tansu.PropertyTests.Simulation.ClientRuns.KnownBugs
 
 open System
@@ -13,6 +13,7 @@ type KnownBug = {
     Symptoms: string list
     /// Whether a plan has the clients and faults that the bug needs. Skipping the other seeds saves time.
     CanOccur: Plan -> bool
+    FirstSeed: int
 }
 
 let private losses = [ "Lost"; "InconsistentOffset"; "TornTransaction" ]
@@ -60,6 +61,12 @@ let private bug title cause symptoms canOccur = {
     Cause = cause
     Symptoms = symptoms
     CanOccur = canOccur
+    FirstSeed = ClientRun.firstSeed
+}
+
+let private laterBug title cause symptom canOccur = {
+    bug title cause [ symptom ] canOccur with
+        FirstSeed = ClientRun.firstLaterSeed
 }
 
 let refusedTimestamp =
@@ -91,16 +98,23 @@ let all = [
         InstantRollback
         ("no progress" :: losses)
         _.Injects(LostTail)
+    laterBug "a retry undoes a later commit" RetriesUnrecognized "offset regression" (fun _ -> true)
+    laterBug "idle groups stay in memory" OffsetsPinned "no progress in archiving groups" _.Has(TinyState)
+    laterBug "a data store outage stalls producers" ArchiveInDataStore "stalled" Plan.hasOnlyDataStoreOutage
+    laterBug "a revoked ACL comes back" StartupUnrecorded "a revoked ACL" _.Has(StartupFile)
+    laterBug "a skewed server makes the clock race" ClockFollowsEveryServer "racing clock" _.Has(SkewedStore)
 ]
 
+let private seedsFrom first (condition: Plan -> bool) =
+    Seq.initInfinite ((+) first)
+    |> Seq.filter (fun seed -> condition (ClientRun.drawOf seed (Random seed)))
+
 /// Returns the seeds whose plans meet a condition.
-let seedsWhere (condition: Plan -> bool) =
-    Seq.initInfinite ((+) ClientRun.firstSeed)
-    |> Seq.filter (fun seed -> condition (Planner.draw (Random seed)))
+let seedsWhere = seedsFrom ClientRun.firstSeed
 
 /// Returns the seeds that can show a bug. Plans with many faults are left out, since they take longer.
 let seedsOf (known: KnownBug) =
-    seedsWhere (fun plan -> plan.Injected.Length <= 2 && known.CanOccur plan)
+    seedsFrom known.FirstSeed (fun plan -> plan.Injected.Length <= 2 && known.CanOccur plan)
 
 let isFound (known: KnownBug) (outcome: RunOutcome) =
     List.allPairs outcome.Violations known.Symptoms

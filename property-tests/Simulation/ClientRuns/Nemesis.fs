@@ -110,6 +110,7 @@ let private apply (bed: Testbed) (nodes: Node list) (fault: Fault) (over: Task) 
         | IdleHours -> idle bed nodes
         // `FaultyStore` looks these up for each request.
         | StoreOutage
+        | DataStoreOutage
         | StoreErrors
         | LateWrites -> ()
         | LostTail -> do! loseTail bed over

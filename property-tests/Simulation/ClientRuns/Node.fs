@@ -1,15 +1,16 @@
 namespace Tansu.PropertyTests.Simulation.ClientRuns
 
 open System
-open System.Threading
 open System.Threading.Tasks
 open Tansu.Adapters.Stores
+open Tansu.Broker.Core
+open Tansu.Broker.Handlers
 open Tansu.Broker.Network
+open Tansu.Broker.Runtime
 open Tansu.CommandLine
 open Tansu.Domain
 open Tansu.Engine
-open Tansu.Engine.Rollbacks
-open Tansu.Host
+open Tansu.Host.Startup
 open Tansu.Log
 open Tansu.PropertyTests.Simulation
 
@@ -26,15 +27,30 @@ type internal NodeTuning(bed: Testbed) =
         else
             limits
 
+    override _.Catalog rules =
+        if bed.Has StartupUnrecorded then
+            Regressions.dropRecordedChanges rules
+        else
+            rules
+
     override _.Rules rules =
         let inner =
             if bed.Has AnyFirstSequence then
                 Regressions.acceptAnyFirstSequence rules
+            elif bed.Has OffsetsPinned then
+                Regressions.pinOffsets rules
             else
                 rules
 
         let decide state command context =
-            let decision = inner.Decide(state, command, context)
+            let decision =
+                match command with
+                // The rules reject a single commit of a member only after a rare race between brokers.
+                | AskGroup(_, CommitOffsets commit) when commit.MemberId <> "" && bed.Random.Next 8 = 0 -> {
+                    Events = [||]
+                    Reply = GroupAnswered(GroupRefused CommitOvertaken)
+                  }
+                | _ -> inner.Decide(state, command, context)
 
             if decision.Events |> Array.exists _.IsProducersExpired then
                 bed.Findings.Count "expired producers"
@@ -54,8 +70,13 @@ type internal NodeTuning(bed: Testbed) =
 /// A whole broker, through its crashes, restarts and reloads.
 [<Sealed>]
 type internal Node(bed: Testbed, number: int) =
-    let host, has, none = $"broker-{number}", bed.Plan.Has, CancellationToken.None
-    let note (text: string) = bed.Findings.Note $"{host}: {text}"
+    let host, has = $"broker-{number}", bed.Plan.Has
+
+    let note (text: string) =
+        bed.Findings.Note $"{host}: {text}"
+
+        if text.StartsWith "Deleted the unacknowledged entry" then
+            bed.Findings.Count "withdrawn entries"
 
     let skew =
         TimeSpan.FromMilliseconds(
@@ -68,9 +89,16 @@ type internal Node(bed: Testbed, number: int) =
     let mutable own: Process = null
     let mutable stack: BrokerStack = null
     let mutable port: LinkPort = null
+    let mutable core: BrokerCore = null
+
+    /// Returns how far the store's clock has run ahead of true time since the store was opened, and that time.
+    let mutable clockGain = fun () -> TimeSpan.Zero, TimeSpan.Zero
 
     let flags =
         BrokerOptions.Defaults
+            .With(BrokerFlags.StorageEngine, bed.Store.Bucket.Url)
+            .With(BrokerFlags.DataStore, (if has Tiered then bed.Store.Data.Url else null))
+            .With(BrokerFlags.GroupInitialRebalanceDelay, TimeSpan.Zero)
             .With(BrokerFlags.Shards, (if has TwoShards then 2 else 1))
             .With(BrokerFlags.AllowEveryoneIfNoAclFound, Nullable true)
             .With(BrokerFlags.CompactionInterval, TimeSpan.FromSeconds 5.0)
@@ -85,104 +113,125 @@ type internal Node(bed: Testbed, number: int) =
         ]
         |> ignore
 
-    let onStoreNotice (text: string) =
-        note text
+    let lineTo (clock: StoreClock) =
+        let line = bed.Store.LineOf(number, own)
 
-        if text.StartsWith "Deleted the unacknowledged entry" then
-            bed.Findings.Count "withdrawn entries"
+        let faultsFor (key: string) =
+            if bed.Has ClockFollowsEveryServer then
+                Regressions.forgetForemostServer clock
 
-    let openStore (clock: StoreClock) : Task<IStore> =
-        let bucket = bed.Store.Bucket
+            if bed.Has ArchiveInDataStore && bed.IsDataStoreAway && key.StartsWith "blobs/" then
+                Faults.away
+            else
+                line.FaultsFor key
 
-        let line = { bed.Store.LineOf(number, own) with HidesTime = bed.Has LeaseByLocalClock }
+        { line with FaultsFor = faultsFor; HidesTime = bed.Has LeaseByLocalClock }
 
+    let dataFaults () =
+        if bed.IsDataStoreAway then
+            bed.Findings.Count "requests to a data store that is away"
+            Faults.away
+        else
+            Faults.none
+
+    let watch (clock: StoreClock) =
+        let timestamp, openedAt = clock.GetTimestamp(), bed.Scheduler.Now
+
+        clockGain <-
+            fun () ->
+                let elapsed = bed.Scheduler.Now - openedAt
+                clock.GetElapsedTime timestamp - elapsed, elapsed
+
+    let openStore (url: string) (given: StoreOptions) token : Task<IStore> =
         let options =
-            StoreOptions(
-                Clock = clock,
-                OnNotice = onStoreNotice,
-                TimeProvider = own.Time,
-                EndsAtFailover = not (bed.Has RollbackUnnoticed),
-                Hedges = has Hedging,
-                S3TrimGrace = TimeSpan.FromSeconds 20.0
-            )
+            Determinism.set (given.``<Clone>$`` ()) [
+                nameof given.Hedges, box (has Hedging)
+                nameof given.S3TrimGrace, TimeSpan.FromSeconds(if has SkewedStore then 60.0 else 20.0)
+                if bed.Has RollbackUnnoticed then
+                    nameof given.EndsAtFailover, false
+            ]
+
+        let bucket, line =
+            if url = bed.Store.Data.Url then
+                bed.Store.Data, { Line.Of(own, dataFaults) with Read = bed.Store.ReadData }
+            else
+                watch given.Clock
+                bed.Store.Bucket, lineTo given.Clock
 
         task {
-            let! store = S3Store.OpenAsync(BucketPlace(bucket, line), options, null, none)
+            let! store = S3Store.OpenAsync(BucketPlace(bucket, line), options, null, token)
             let limits = store.Limits
 
             Determinism.set limits [
-                nameof limits.SnapshotEveryEntries, box 8
+                nameof limits.NeedsVerification, box false
+                nameof limits.SnapshotEveryEntries, 8
                 if has DataObjects then
-                    nameof limits.InlinePayloadBytes, box 100
+                    nameof limits.InlinePayloadBytes, 100
+                    nameof limits.LargePayloadBytes, 300
             ]
             |> ignore
 
-            let used =
+            return
                 if bed.Has TrimmedPayloadsRead then
                     Regressions.readTrimmedPayloads bucket store
                 else
                     store
-
-            return new MeasuredStore(used, StoreMeasures own.Time) :> IStore
         }
 
-    let clusterOptions (clock: StoreClock) (before: ViewBeforeRollback) =
-        let options = BrokerWiring.ClusterOf(stack.Settings, stack.Memory, null)
+    let stateBytes = 1L <<< 20
 
-        Determinism.set options [
-            nameof options.ClusterId, box "simulated"
+    let tuned () : (string * obj) list =
+        let options = Unchecked.defaultof<ClusterOptions>
+
+        [
+            nameof options.ClusterId, "simulated"
             nameof options.NodeLease, TimeSpan.FromSeconds 9.0
             nameof options.DefaultHistory, TimeSpan.Zero
-            nameof options.Disruptions, stack.Disruptions
-            nameof options.Clients, stack.Listeners
-            nameof options.BeforeRollback, before
-            nameof options.TimeProvider, own.Time
-            nameof options.Patience, StorePatience(StorePatience.OfStart, note, own.Time)
-            nameof options.OnNotice, box (Action<string> note)
-            nameof options.OnTrouble, box (Action<string> note)
-            nameof options.Links, port
             nameof options.Tuning, NodeTuning bed
-            if not (bed.Has TimestampByLocalClock) then
-                nameof options.StoreClock, box clock
+            if bed.Has TimestampByLocalClock then
+                nameof options.StoreClock, null
             if has Level3 || bed.Has AppendTimeOnArrival then
-                nameof options.NewClusterLevel, box 3
+                nameof options.NewClusterLevel, 3
             if has LoadBalancer then
-                nameof options.AdvertisedHost, box "brokers"
+                nameof options.AdvertisedHost, "brokers"
             if has TinyState then
-                nameof options.StateBytes, box (1L <<< 20)
+                nameof options.StateBytes, stateBytes
             if has NoCache then
-                nameof options.CacheBytes, box 0L
+                nameof options.CacheBytes, 0L
         ]
 
-    /// Opens the cluster, and again after each rollback of the store, as `BrokerCommand` does.
-    let rec serve (before: ViewBeforeRollback) : Task<unit> =
-        task {
-            if has Links then
-                port <- new LinkPort(bed.Wires, bed.LinkPorts, number, own, (fun _ message -> message))
+    let newObserver () =
+        let file = "acls: [{principal: 'User:former', topic: payroll, operations: [Read]}]"
 
-            let clock = StoreClock own.Time
-            let options = clusterOptions clock before
-            let! store = options.Patience.RunAsync((fun () -> openStore clock), none)
-            let! engine = Tansu.Engine.Cluster.OpenAsync(store, options, none)
+        let tasks =
+            StartupTasks(
+                (if has ClusterFeature.StartupFile then
+                     Tansu.Tool.Applying.ClusterFile("apply.yaml", file)
+                 else
+                     null),
+                null
+            )
 
-            if has TinyState then
-                engine.StateBudget.Add(StateSize.Lasting(options.StateBytes / 2L))
+        {
+            new BrokerObserver() with
+                member _.PrepareAsync(broker: BrokerCore) =
+                    if has TinyState then
+                        broker.Cluster.StateBudget.Add(StateSize.Lasting(stateBytes / 2L))
 
-            if bed.Has ArchiveIgnored then
-                engine.Shards |> Seq.iter (fun shard -> shard.Replica.LoadWith null)
+                    if bed.Has ArchiveIgnored then
+                        broker.Cluster.Shards |> Seq.iter (fun shard -> shard.Replica.LoadWith null)
 
-            stack.Serve engine
-            note "serves clients"
+                    task {
+                        do! tasks.RunOnceAsync broker
+                        return HandlerList.Create broker
+                    }
 
-            try
-                do! engine.Completion
-            with :? StoreRolledBackException as rollback ->
-                note $"reloads: {rollback.Message}"
-                bed.Findings.Count "reloads after a rollback"
-                let requests = stack.Listeners.SuspendAsync(TimeSpan.FromMilliseconds 400.0)
-                do! Task.WhenAll(stack.Core.CloseAsync TimeSpan.Zero, requests)
-                do! store.DisposeAsync()
-                return! serve (engine.Summarize())
+                member _.OnServing(broker, _) =
+                    core <- broker
+                    note "serves clients"
+
+                member _.OnLeaving _ =
+                    bed.Findings.Count "reloads after a rollback"
         }
 
     let mayRejectStore =
@@ -211,9 +260,20 @@ type internal Node(bed: Testbed, number: int) =
     /// The memory budgets of requests and fetches.
     member _.Budgets = [
         stack.Listeners.Budget.Small
-        if not (isNull stack.Core) then
-            stack.Core.FetchBudget
+        if not (isNull core) then
+            core.FetchBudget
     ]
+
+    /// The cluster as this process has last opened it; None before that.
+    member _.Cluster = Option.ofObj core |> Option.map _.Cluster
+
+    /// Checks the bound of docs/internals/clocks.md.
+    member _.CheckClock() =
+        let gain, elapsed = clockGain ()
+        let skew = if has SkewedStore then Plan.storeSkew else TimeSpan.Zero
+
+        if gain > (skew + TimeSpan.FromSeconds 2.0) * (1.0 + elapsed.TotalMinutes / 10.0) then
+            bed.Findings.Violation $"racing clock: {host} has gained {gain} in {elapsed}"
 
     member _.Crash() =
         let withMachine = bed.Random.Next 3 = 0
@@ -235,7 +295,7 @@ type internal Node(bed: Testbed, number: int) =
         let run () =
             task {
                 try
-                    do! serve null
+                    do! stack.Run(StoreOpener openStore, tuned, newObserver ())
                 with failure when mayExit failure ->
                     note $"exits: {failure.Message}"
                     bed.Findings.Count "brokers that exit"
@@ -245,6 +305,13 @@ type internal Node(bed: Testbed, number: int) =
         if isNull own || own.IsDead then
             own <- bed.Scheduler.NewProcess(host, skew, HasContext = false, Freezes = true)
             stack <- BrokerStack(bed.Tcp, own, host, flags, 128L <<< 20, note, onError, tuneNetwork)
+            core <- null
+
+            if has Links then
+                stack.OpenLinks <-
+                    fun () ->
+                        port <- new LinkPort(bed.Wires, bed.LinkPorts, number, own, (fun _ message -> message))
+                        port
 
             if has SmallMemory then
                 Determinism.set stack.Settings [ (nameof stack.Settings.FetchMemoryBytes, 2048L) ]

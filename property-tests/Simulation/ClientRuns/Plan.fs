@@ -28,11 +28,19 @@ type ClusterFeature =
     | SmallMemory
     /// The memory for the state is always short, so clients move to the archive between their requests.
     | TinyState
+    /// Brokers have a data store.
+    | Tiered
+    /// The clock of one of the bucket's servers is wrong by `Plan.storeSkew`.
+    | SkewedStore
+    /// Brokers start with `--apply`, and an operator revokes the file's ACL.
+    | StartupFile
 
 type Role =
     | Produces of Delivery
     | Consumes of readCommitted: bool
     | Deletes
+    /// Group members that pipeline asynchronous commits, repeat their last one, and leave.
+    | CommitsAsync
 
 type PlannedClient = {
     Number: int
@@ -74,6 +82,8 @@ type FaultKind =
     | Reset
     /// An ACL denies writes to the topic.
     | DeniedWrites
+    /// No broker reaches the data store.
+    | DataStoreOutage
 
 /// Fault of one broker, or of the whole cluster. Times count from the start of the clients, without idle hours.
 type Fault = { Kind: FaultKind; Broker: int; FromMs: int; UntilMs: int }
@@ -95,6 +105,16 @@ type Plan = {
 module Plan =
     /// The outage after `LostTail`. Brokers look for a rollback of a bucket only after a minute without contact.
     let restoreMs = 62_000
+
+    let storeSkew = System.TimeSpan.FromSeconds 15.0
+
+    /// Whether no client has a reason to wait: only the data store fails, and no request needs it.
+    let hasOnlyDataStoreOutage (plan: Plan) =
+        plan.Injected |> List.forall _.Kind.IsDataStoreOutage
+        && plan.Injects DataStoreOutage
+        && not (List.exists plan.Has [ Quotas; DataObjects; SmallMemory ])
+        && plan.Clients
+           |> List.forall (fun one -> one.Role.IsProduces || one.Role.IsCommitsAsync)
 
     /// Returns the times at which a fault begins, changes and ends.
     let edgesOf fault = [

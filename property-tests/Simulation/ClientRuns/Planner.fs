@@ -10,9 +10,11 @@ let casesOf<'Union> () = [
     for case in FSharpType.GetUnionCases typeof<'Union> -> FSharpValue.MakeUnion(case, [||]) :?> 'Union
 ]
 
-/// `TinyState` has seeds of its own.
-let features = casesOf<ClusterFeature>() |> List.except [ TinyState ]
-let faultKinds = casesOf<FaultKind>()
+/// These features and `DataStoreOutage` have seeds of their own, so that older seeds keep their plans.
+let private laterFeatures = [ TinyState; Tiered; SkewedStore; StartupFile ]
+
+let features = casesOf<ClusterFeature>() |> List.except laterFeatures
+let faultKinds = casesOf<FaultKind>() |> List.except [ DataStoreOutage ]
 
 let private producers =
     List.map Produces [
@@ -110,3 +112,38 @@ let draw (random: Random) =
 let drawWithTinyState (random: Random) =
     let plan = draw random
     { plan with Enabled = plan.Enabled.Add(TinyState).Remove Level3 }
+
+let drawWithLaterFeatures (random: Random) =
+    let plan = draw random
+    let added = laterFeatures |> List.filter (fun _ -> random.Next 2 = 0) |> Set
+
+    let enabled =
+        if added.Contains TinyState then
+            plan.Enabled.Remove Level3 + added
+        else
+            plan.Enabled + added
+
+    let fromMs = random.Next 12_000
+
+    // The guarantees for a rollback assume one store, with one clock.
+    let isKept (fault: Fault) =
+        fault.Kind <> LostTail
+        || not (added.Contains Tiered || added.Contains SkewedStore)
+
+    let committer = { drawClient random plan.BrokerCount 9 with Role = CommitsAsync; Library = Librdkafka }
+
+    let plan = {
+        plan with
+            Enabled = enabled
+            Clients = committer :: plan.Clients
+            Injected = [
+                yield! List.filter isKept plan.Injected
+                if added.Contains Tiered then
+                    { Kind = DataStoreOutage; Broker = 1; FromMs = fromMs; UntilMs = fromMs + random.Next 20_000 }
+            ]
+    }
+
+    if random.Next 8 = 0 then
+        Scenarios.dataStoreOutage random plan
+    else
+        plan

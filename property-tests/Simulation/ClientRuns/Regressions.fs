@@ -1,4 +1,4 @@
-// The controls of client runs. Each puts a bug of 0.3.0 back from outside the product, or violates an assumption.
+// The controls of client runs. Each puts a released bug back from outside the product, or violates an assumption.
 namespace Tansu.PropertyTests.Simulation.ClientRuns
 
 open System
@@ -26,6 +26,16 @@ type Regression =
     | InstantRollback
     /// Decisions do not read the archive, as if idle clients were dropped.
     | ArchiveIgnored
+    /// The archive is unreadable while the data store is away.
+    | ArchiveInDataStore
+    /// The broker takes a retried commit for a new one, as it does for Java's consumer.
+    | RetriesUnrecognized
+    /// A member's offsets have a retention time of their own, which keeps its group out of the archive.
+    | OffsetsPinned
+    /// The store's clock forgets the foremost server as soon as another one responds.
+    | ClockFollowsEveryServer
+    /// Brokers do not record the settings that they have applied at their start.
+    | StartupUnrecorded
 
 [<RequireQualifiedAccess>]
 module internal Regressions =
@@ -46,6 +56,30 @@ module internal Regressions =
             | _ -> inner.Decide(state, command, context)
 
         Bent(inner, Decide = decide)
+
+    let pinOffsets (inner: ShardRules) : ShardRules =
+        let decide state command context =
+            match command with
+            | AskGroup(id, CommitOffsets commit) ->
+                inner.Decide(state, AskGroup(id, CommitWithRetention(commit, 604_800_000L)), context)
+            | _ -> inner.Decide(state, command, context)
+
+        Bent(inner, Decide = decide)
+
+    let dropRecordedChanges (inner: CatalogRules) : CatalogRules =
+        let decide state command context =
+            let decision = inner.Decide(state, command, context)
+
+            if (command: CatalogCommand).IsRecordChanges then
+                { decision with Events = [||] }
+            else
+                decision
+
+        Bent(inner, Decide = decide)
+
+    let forgetForemostServer (clock: StoreClock) =
+        let hidden = Reflection.BindingFlags.NonPublic ||| Reflection.BindingFlags.Instance
+        typeof<StoreClock>.GetField("_agreedAt", hidden).SetValue(clock, -TimeSpan.TicksPerDay)
 
     let private withoutTrimBound (bucket: Bucket) (log: IEventLog) =
         let read (number: int64) position (destination: Memory<byte>) token : Task =

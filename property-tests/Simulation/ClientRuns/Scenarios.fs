@@ -86,4 +86,16 @@ let private missedRestore (random: Random) (plan: Plan) =
             ]
     }
 
+/// New clients keep coming while the data store is away, so their names are looked up in the archive.
+let dataStoreOutage (random: Random) (plan: Plan) = {
+    plan with
+        Enabled =
+            plan.Enabled + set [ Tiered; TinyState ]
+            - set [ Quotas; DataObjects; SmallMemory; Level3 ]
+        Clients = client 4 CommitsAsync :: newTransactions 4
+        Injected = [
+            fault DataStoreOutage (random.Next(8000, 15_000)) (random.Next(10_000, 20_000))
+        ]
+}
+
 let all = [ lateWrite; firstBatchInOutage; hangUp; takeover; missedRestore ]

@@ -16,6 +16,13 @@ type Testbed(scheduler: Scheduler, findings: Findings, plan: Plan, regression: R
     let isActive kind broker =
         active.Exists(fun fault -> fault.Broker = broker && fault.Kind = kind)
 
+    let store = FaultyStore(scheduler, findings, isActive)
+
+    do
+        if plan.Has SkewedStore then
+            let skew = Plan.storeSkew * List.randomChoiceWith scheduler.Random [ -1.0; 1.0 ]
+            store.Bucket.Skew <- fun () -> skew * float (scheduler.Random.Next 2)
+
     member _.Scheduler = scheduler
     member _.Random = scheduler.Random
     member _.Findings = findings
@@ -23,7 +30,8 @@ type Testbed(scheduler: Scheduler, findings: Findings, plan: Plan, regression: R
     member _.IsTold = isTold
     member _.Has control = (regression = Some control)
     member _.ActiveFaults = active
-    member val Store = FaultyStore(scheduler, findings, isActive)
+    member _.Store = store
+    member _.IsDataStoreAway = active.Exists _.Kind.IsDataStoreOutage
     member val Tcp = Tcp scheduler
     member val Wires = Wires(scheduler, findings, LinkFaults.none)
     member val LinkPorts = Dictionary<string, LinkPort>()

@@ -74,6 +74,13 @@ let private archived = [
     "merged or expired runs"
 ]
 
+let private later = [
+    "retried commit"
+    "asynchronous commits checked"
+    "requests to a data store that is away"
+    "archived Groups"
+]
+
 let private needsArchive () =
     let isFound (outcome: RunOutcome) =
         outcome.Violations |> List.exists _.Contains("Duplicate")
@@ -114,6 +121,9 @@ let tests =
                 |> Workers.runSeeds _.Violations.IsEmpty "Sound"
                 |> expectSound)
 
+            slow
+                "see no anomaly with tiered storage, skewed servers and asynchronous commits"
+                (expectCovered later ClientRun.firstLaterSeed 60)
             slow "see no anomaly with tiny memory" (expectCovered archived ClientRun.firstTinySeed 40)
             slow "notice duplicates with tiny memory if the archive is ignored" needsArchive
             slow "a failed seed shrinks to its cause" shrinks

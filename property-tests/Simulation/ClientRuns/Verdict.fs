@@ -37,6 +37,12 @@ let check (bed: Testbed) =
         | Some limit -> bed.Findings.Count $"known limit: {limit}"
         | None -> bed.Findings.Violation $"{anomaly}"
 
+    if
+        Plan.hasOnlyDataStoreOutage bed.Plan
+        && bed.Findings.Counts.ContainsKey "request timeout"
+    then
+        bed.Findings.Violation "stalled: a request that needs no data store has timed out"
+
     for event in bed.Findings.Counts.Keys do
         match event.Split ": " with
         | [| "rejected" | "fatal"; error |] when not (isExpected bed.Plan error) ->

@@ -94,7 +94,7 @@ let nemesis (cluster: Cluster) (isOver: unit -> bool) =
                 | 1 ->
                     cluster.Wires.Cut(one.Number, other.Number, span)
                     cluster.Wires.Cut(other.Number, one.Number, span)
-                | 2 -> one.StopInOrder(upTo 5.0)
+                | 2 -> one.StopInOrder()
                 | _ -> cluster.LinkChecks.OnForwarded <- strikeNext
         }
 

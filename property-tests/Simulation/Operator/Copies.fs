@@ -5,7 +5,9 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Tansu.Adapters.Stores
+open Tansu.Broker.Runtime
 open Tansu.Codec
+open Tansu.CommandLine
 open Tansu.Domain
 open Tansu.Engine.Copies
 open Tansu.Engine.Restoring
@@ -97,12 +99,10 @@ let private judgeCopy (cluster: Cluster) (owed: (TopicPartition * int64 list) li
     let opening = opener cluster own (fun _ -> Faults.none)
     // The copy has a network of its own, which no nemesis strikes.
     let tcp = Tcp cluster.Scheduler
-    let flags = Tansu.CommandLine.BrokerOptions.Defaults
+    let flags = BrokerOptions.Defaults.With(BrokerFlags.StorageEngine, cluster.Copy.Url)
 
     let stack =
         BrokerStack(tcp, own, "copy", flags, 1L <<< 30, cluster.Judge.Note, cluster.Judge.Violation)
-
-    let none = CancellationToken.None
 
     let tuning = {
         new Tansu.Engine.Tuning() with
@@ -110,20 +110,18 @@ let private judgeCopy (cluster: Cluster) (owed: (TopicPartition * int64 list) li
                 Controls.copyRules cluster.Settings.Control countedIds rules
     }
 
-    let options =
-        Tansu.Engine.ClusterOptions(
-            AdvertisedHost = "copy",
-            AdvertisedPort = 9092,
-            OpenParent = opening,
-            TimeProvider = own.Time,
-            Tuning = tuning
-        )
+    let serving = TaskCompletionSource()
+
+    let observer = {
+        new BrokerObserver() with
+            member _.OnServing(_, _) = serving.SetResult()
+    }
 
     let run () =
         task {
-            let! store = opening.Invoke(cluster.Copy.Url, StoreOptions.Default, none)
-            let! engine = Engine.OpenAsync(store, options, none)
-            stack.Serve engine
+            let running = stack.Run(opening, (fun () -> [ "Tuning", tuning ]), observer)
+            let! first = Task.WhenAny(running, serving.Task)
+            do! first
             let connection = WireClient(tcp, own, "copy")
 
             for key, offsets in owed do
@@ -135,8 +133,9 @@ let private judgeCopy (cluster: Cluster) (owed: (TopicPartition * int64 list) li
 
             expectAccepted cluster [] response
             cluster.CatalogJudge.OnProducerIdOfCopy response.ProducerId
-            do! stack.Stop timeout
-            stack.Disruptions.Dispose()
+            stack.Stop()
+            do! running
+            stack.Listeners.Disruptions.Dispose()
         }
 
     cluster.Scheduler.Spawn(own, run)

@@ -39,6 +39,18 @@ type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups, deletions: 
             operator.Brokers |> Array.iter (restart None)
         }
 
+    /// Replaces the content of a store under running brokers, after an outage that outlasts all late writes.
+    let rollBack (site: Site) (snapshot: VolumeSnapshot) =
+        task {
+            pair.World.IsHealed <- true
+            operator.Tools |> Seq.iter pair.World.Scheduler.Kill
+            operator.Brokers |> Array.iter (_.Process >> pair.World.Scheduler.Resume)
+            site.IsAway <- true
+            do! Task.Delay(System.TimeSpan.FromSeconds 125.0, site.Bucket.Process.Time)
+            site.Restore snapshot
+            site.IsAway <- false
+        }
+
     /// Runs a broker on a copy of one store, with production's other store as its standby, during the next move.
     let runCopy (original: Site) (other: Site) (isPromoted: bool) (move: unit -> Task<unit>) =
         task {
@@ -58,7 +70,7 @@ type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups, deletions: 
         }
 
     /// The standby must stay untouched beside an older source, until the operator promotes it.
-    let rewindSource (source: Site) (standby: Site) =
+    let rewindSource (isRunning: bool) (source: Site) (standby: Site) =
         task {
             let snapshot, known = source.Snapshot(), source.Readable
             do! awaitRound ()
@@ -67,10 +79,16 @@ type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups, deletions: 
                 operator.Until "the standby has newer records" (fun () ->
                     not (List.except known standby.Readable).IsEmpty)
 
-            let ends = Array.copy standby.Ends
+            let mutable ends = Array.copy standby.Ends
             groups.OnFailover()
             pair.IsRewound <- true
-            do! restore source snapshot
+
+            if isRunning then
+                do! rollBack source snapshot
+                ends <- Array.copy standby.Ends
+            else
+                do! restore source snapshot
+
             do! operator.Rest 60.0
 
             if standby.Ends <> ends then
@@ -112,7 +130,7 @@ type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups, deletions: 
             do! awaitRound ()
             let source, standby = pair.Source, pair.Standby
 
-            match random.Next 6 with
+            match random.Next 7 with
             | 0 ->
                 announce "clones of the source"
                 do! runCopy source standby false move
@@ -121,7 +139,7 @@ type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups, deletions: 
                 do! runCopy standby source (random.Next 3 > 0) move
             | 2 ->
                 announce "sources restored from a snapshot"
-                do! rewindSource source standby
+                do! rewindSource false source standby
             | 3 ->
                 announce "standbys restored from a snapshot"
                 let snapshot = standby.Snapshot()
@@ -130,6 +148,9 @@ type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups, deletions: 
             | 4 ->
                 announce "standbys emptied"
                 do! restore standby VolumeSnapshot.Empty
+            | 5 ->
+                announce "sources rolled back under their brokers"
+                do! rewindSource true source standby
             | _ ->
                 announce "forgotten flags"
                 do! forgetFlag ()

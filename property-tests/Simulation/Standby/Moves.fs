@@ -126,6 +126,17 @@ type private Scenario(cluster: Cluster, main: Process) =
 
                 lost.IsAway <- random.Next 3 > 0
                 findings.Count $"""promotions while the other store {if lost.IsAway then "is lost" else "answers"}"""
+
+                if
+                    lost.IsAway
+                    && Array.exists operator.IsAtSource brokers
+                    && lost.IsOpen
+                    && random.Next 2 = 0
+                then
+                    findings.Count "promotions during a reload"
+                    lost.Timeline <- lost.Timeline + 1L
+                    lost.FailedOver.Trigger()
+
                 do! insist $"{left.Url} is promoted" (operator.Promote left)
 
                 if random.Next 2 = 0 then

@@ -5,8 +5,38 @@ open System.Threading
 open System.Threading.Tasks
 open Tansu.Adapters.Stores
 open Tansu.Domain
-open Tansu.Engine.Restoring
-open Tansu.Engine.Standby
+
+/// Gives a store the timeline of a database, and tells its broker of a failover there.
+[<Sealed>]
+type private Database(store: IStore, site: Site, owner: Process) =
+    let timeline, lost = site.Timeline, TaskCompletionSource()
+
+    let report _ =
+        lost.TrySetException(StoreRolledBackException($"{site.Url} has failed over", Timeline = timeline + 1L))
+        |> ignore
+
+    do site.FailedOver.Publish.Add(fun () -> owner.Post(report, null))
+
+    interface IStore with
+        member _.Timeline = timeline
+        member _.Lost = lost.Task
+        member _.Description = store.Description
+        member _.Limits = store.Limits
+        member _.Blobs = store.Blobs
+        member _.Marks = store.Marks
+        member _.Buckets = store.Buckets
+        member _.FindClusterAsync token = store.FindClusterAsync token
+        member _.ProveEmptyAsync(logs, token) = store.ProveEmptyAsync(logs, token)
+
+        member _.ListEntriesAsync(log, first, token) =
+            store.ListEntriesAsync(log, first, token)
+
+        member _.OpenLogAsync(name, token) = store.OpenLogAsync(name, token)
+
+        member _.GetOrCreateClusterAsync(proposed, token) =
+            store.GetOrCreateClusterAsync(proposed, token)
+
+        member _.DisposeAsync() = store.DisposeAsync()
 
 /// The stores of a run with a standby, and their judge.
 [<Sealed>]
@@ -75,8 +105,8 @@ type Pair(world: World) =
     member _.NewProgram name =
         world.NewProgram(name, TimeSpan.FromMilliseconds(float (random.Next(-skewMs, skewMs))))
 
-    /// Returns a store as a process reaches it. A process that was given a copy must write to no other store.
-    member this.PlaceOf(site: Site, owner: Process, isCutOff: Site -> bool, hasCopy: bool) =
+    /// Opens stores as a process reaches them. A process that was given a copy must write to no other store.
+    member this.OpenerOf(owner: Process, isCutOff: Site -> bool, hasCopy: bool) =
         let opening url (options: StoreOptions) (token: CancellationToken) =
             let site = Seq.append judge.Sites copies |> Seq.find (fun one -> one.Url = url)
             let restores = site.Restores
@@ -98,19 +128,17 @@ type Pair(world: World) =
 
             let line = { Line.Of(owner, faults) with Put = put; Detains = fun _ _ -> isOutdated () }
 
+            if options.MinTimeline > site.Timeline then
+                this.Findings.Violation $"{owner.Name} expects another store's timeline in {site.Url}"
+
             task {
                 let! store = world.OpenStore(site.Bucket, line, options, token)
 
-                Determinism.set store.Limits [ "NeedsVerification", false ] |> ignore
-                return store
+                return
+                    if options.EndsAtFailover then
+                        new Database(store, site, owner) :> IStore
+                    else
+                        store
             }
 
-        let options =
-            StoreOptions(
-                TimeProvider = owner.Time,
-                RequestTimeout = settings.RequestTimeout,
-                Hedges = settings.Has Feature.Hedging,
-                S3TrimGrace = TimeSpan.FromSeconds 30.0
-            )
-
-        StorePlace(site.Url, null, options, StoreOpener opening)
+        StoreOpener opening

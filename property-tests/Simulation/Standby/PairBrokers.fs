@@ -2,12 +2,12 @@
 namespace Tansu.PropertyTests.Simulation
 
 open System
-open System.Threading
 open System.Threading.Tasks
 open Tansu.Adapters.Stores
+open Tansu.Broker.Runtime
+open Tansu.CommandLine
 open Tansu.Domain
 open Tansu.Engine
-open Tansu.Engine.Standby
 open Tansu.Log
 
 /// Shrinks the limits of following too.
@@ -32,8 +32,7 @@ type internal PairTuning(world: World) =
 type PairBroker(number: int, pair: Pair) =
     let world, findings, name = pair.World, pair.Findings, $"broker {number}"
 
-    let scheduler, settings, none =
-        world.Scheduler, world.Settings, CancellationToken.None
+    let scheduler, settings = world.Scheduler, world.Settings
 
     /// A broker beyond those of the settings runs on a copy, without links or a lake.
     let hasCopy = number > settings.Brokers
@@ -46,6 +45,9 @@ type PairBroker(number: int, pair: Pair) =
 
         if text.Contains "is resynchronizing" then
             findings.Count "standbys that have missed trimmed entries"
+
+        if text.StartsWith "Reloading the cluster" then
+            findings.Count "reloads beside a standby"
 
         let alarms = [ "is older than its standby"; "diverged"; "is a copy"; "corrupt"; "has lost" ]
 
@@ -67,108 +69,55 @@ type PairBroker(number: int, pair: Pair) =
     /// The stores of the next start, if they are not those of the pair. Without any, the broker stays down.
     member val Flags: Site[] option = None with get, set
 
-    /// Opens the cluster, as `Broker.StartAsync` of the host does.
-    member private this.Open(given: Site[], known: StorePair) =
-        task {
-            let time = this.Process.Time
-            let patience = StorePatience(StorePatience.OfStart, Action<string> note, time)
+    member private this.Observer = {
+        new BrokerObserver() with
+            member _.OnServing(broker, _) =
+                note $"serves from {broker.StoreDescription}"
+                this.Engine <- broker.Cluster
+                this.Epoch <- RememberedIds.leaderEpoch broker.Cluster.Catalog.EpochStarts
 
-            let place site =
-                pair.PlaceOf(site, this.Process, (fun one -> one.Url = this.CutOffFrom), hasCopy)
-
-            let! stores =
-                if not (isNull known) || given.Length = 1 then
-                    Task.FromResult known
-                else
-                    patience.RunAsync((fun () -> StorePair.ChooseAsync(place given[0], place given[1], none)), none)
-
-            let own = if isNull stores then place given[0] else stores.Own
-
-            let start (token: CancellationToken) =
-                task {
-                    let! store = patience.RunAsync((fun () -> own.OpenAsync token), token)
-                    note $"opens {own.Url}"
-
-                    if not hasCopy && number > settings.Brokers - settings.Links.Linked then
-                        port <- world.NewPort(number, this.Process)
-
-                    let options =
-                        world.OptionsOf(number, time, Action<string> note, port, PairTuning world)
-
-                    let measures = StoreMeasures(time, Outage = StoreOutage((fun _ -> ()), time))
-
-                    Determinism.set options [
-                        nameof options.Stores, box stores
-                        nameof options.Disruptions, stack.Disruptions
-                        nameof options.Clients, stack.Listeners
-
-                        if not hasCopy && settings.Has Feature.Tables then
-                            let line = Line.Of(this.Process, fun () -> world.FaultsOf world.Lake)
-                            nameof options.Lake, box (world.OpenLake(line, time))
-                    ]
-                    |> ignore
-
-                    return! Engine.OpenAsync(new MeasuredStore(store, measures), options, token)
-                }
-
-            return!
-                if isNull stores then
-                    start none
-                else
-                    stores.StartAsync(Func<_, _> start, none)
-        }
-
-    /// Serves clients until the cluster moves. A switchover keeps their connections, and a failover closes them.
-    /// Returns the stores after a finished switchover, or null.
-    member private this.Serve(engine: Engine) : Task<StorePair> =
-        task {
-            this.Engine <- engine
-            this.Epoch <- RememberedIds.leaderEpoch engine.Catalog.EpochStarts
-            stack.Serve engine
-
-            match! engine.Ended with
-            | null -> return failwith "the cluster has ended without a reason"
-            | moved ->
-                note $"starts again: its store {moved.Change}"
-                this.Engine <- null
-                let grace = TimeSpan.FromMilliseconds 400.0
-
-                let requests, switched =
-                    if moved.Role = StoreRole.Closed then
-                        stack.Listeners.SuspendAsync grace, engine.Standby.AwaitSwitchAsync()
-                    else
-                        stack.Listeners.PauseAsync grace, Task.FromResult<StorePair> null
-
-                do! Task.WhenAll(stack.Core.CloseAsync TimeSpan.Zero, requests)
-                return! switched
-        }
+            member _.OnLeaving _ = this.Engine <- null
+    }
 
     member this.Start() =
-        let given = Array.copy (defaultArg this.Flags pair.Given)
-        this.Process <- pair.NewProgram name
-        stack <- world.NewStack(name, this.Process)
+        let given = defaultArg this.Flags pair.Given |> Array.map _.Url
+        let own = pair.NewProgram name
+        let opener = pair.OpenerOf(own, (fun one -> one.Url = this.CutOffFrom), hasCopy)
+
+        let flags =
+            BrokerOptions.Defaults
+                .With(BrokerFlags.StorageEngine, defaultArg (Array.tryItem 0 given) "null://")
+                .With(BrokerFlags.StandbyStore, Option.toObj (Array.tryItem 1 given))
+
+        this.Process <- own
+        stack <- world.NewStack(name, own, flags, note)
+
+        if not hasCopy && number > settings.Brokers - settings.Links.Linked then
+            stack.OpenLinks <-
+                fun () ->
+                    port <- world.NewPort(number, own)
+                    port
+
+        if not hasCopy && settings.Has Feature.Tables then
+            stack.OpenLake <- fun () -> world.OpenLake(Line.Of(own, (fun () -> world.FaultsOf world.Lake)), own.Time)
 
         let run () =
             task {
-                let mutable switched: StorePair = null
+                try
+                    do! stack.Run(opener, (fun () -> world.OptionsOf(number, PairTuning world)), this.Observer)
+                with
+                | :? ClusterMovedException
+                | :? StoreUnavailableException as failure -> note $"exits: {failure.Message}"
+                | :? StoreRefusedException as failure when hasCopy ->
+                    note $"is refused: {failure.Message}"
+                    do! Task.Delay(TimeSpan.FromSeconds 10.0, own.Time)
+                | failure -> findings.Violation $"{name} ends: {failure}"
 
-                while findings.Violations.Count = 0 && given.Length > 0 do
-                    try
-                        let opening = this.Open(given, switched)
-                        switched <- null
-                        let! engine = opening
-                        let! stores = this.Serve engine
-                        switched <- stores
-                    with
-                    | :? ClusterMovedException
-                    | :? StoreUnavailableException as failure -> note $"starts again: {failure.Message}"
-                    | :? StoreRefusedException as failure when hasCopy ->
-                        note $"is refused: {failure.Message}"
-                        do! Task.Delay(TimeSpan.FromSeconds 10.0, this.Process.Time)
-                    | failure -> findings.Violation $"{name} ends: {failure}"
+                this.Restart()
             }
 
-        scheduler.Spawn(this.Process, run) |> ignore
+        if given.Length > 0 then
+            scheduler.Spawn(own, run) |> ignore
 
     /// Kills the broker, and starts it within five seconds.
     member this.Restart() =

@@ -17,8 +17,9 @@ type PairOperator(pair: Pair, main: Process) =
     let brokers =
         Array.init world.Settings.Brokers (fun index -> PairBroker(index + 1, pair))
 
-    let placeOf tool site =
-        pair.PlaceOf(site, tool, (fun _ -> false), pair.IsCopy site)
+    let placeOf (tool: Process) (site: Site) =
+        let opener = pair.OpenerOf(tool, (fun _ -> false), pair.IsCopy site)
+        StorePlace(site.Url, null, StoreOptions(TimeProvider = tool.Time), opener)
 
     /// Runs `tansu standby lost`. Its report must cover each record of topic 0 that only the old store has.
     let countLosses (old: Site) (promoted: Site) =

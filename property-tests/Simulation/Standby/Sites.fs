@@ -97,6 +97,11 @@ type Site(bucket: Bucket, firstShards: int, findings: Findings) =
     /// Whether no request reaches the store.
     member val IsAway = false with get, set
 
+    /// Rises with each failover inside the store, as in PostgreSQL.
+    member val Timeline = 1L with get, set
+
+    member val FailedOver = Event<unit>()
+
     /// The newest cut that any note has named since the store was last open.
     member val Cut = StandbyCut.Nothing with get, set
 

@@ -1,20 +1,22 @@
 namespace Tansu.PropertyTests.Simulation
 
 open System
+open System.Threading
 open System.Threading.Tasks
 open Serilog
 open Serilog.Events
-open Tansu.Broker.Core
-open Tansu.Broker.Handlers
+open Tansu.Adapters.Links
+open Tansu.Adapters.Stores
 open Tansu.Broker.Memory
 open Tansu.Broker.Network
-open Tansu.Broker.Requests
+open Tansu.Broker.Runtime
 open Tansu.Broker.Settings
 open Tansu.CommandLine
-open Tansu.Host
+open Tansu.Engine
+open Tansu.Lake.Storage
 
-/// The product's listeners, connections and handlers in one simulated process. The address is bound at once, and
-/// clients wait until `Serve`. Logged warnings go to `note`. Logged errors, which are bugs, go to `onError`.
+/// The ports of the product's `BrokerRuntime` in one simulated process. The address is bound at once, and clients wait
+/// until the cluster is open. Logged warnings go to `note`. Logged errors, which are bugs, go to `onError`.
 [<Sealed; AllowNullLiteral>]
 type internal BrokerStack
     (
@@ -44,30 +46,22 @@ type internal BrokerStack
     let disruptions = new Tansu.Log.Disruptions(owner.Time)
 
     let listeners =
-        let network = BrokerWiring.NetworkOf(options, memory)
-
-        let own = [
-            nameof network.TimeProvider, box owner.Time
-            nameof network.Disruptions, disruptions
-        ]
-
-        defaultArg tuneNetwork ignore (Determinism.set network own)
+        let network = ConnectionOptions(owner.Time, Disruptions = disruptions)
+        let network = BrokerWiring.Limit(network, options, memory)
+        defaultArg tuneNetwork ignore network
         new KafkaListeners(network, log)
 
-    let mutable core: BrokerCore = null
+    let stop = new CancellationTokenSource()
 
     do listeners.Add(listener, tcp.Listen(owner, host))
 
-    /// The record of stalls, which the engine must get in its options.
-    member _.Disruptions = disruptions
-
-    member _.Memory = memory
     member _.Settings = settings
-    member _.Log = log
     member _.Listeners = listeners
 
-    /// The state that handlers share; null before `Serve`.
-    member _.Core = core
+    /// Opens the port for links; null for none.
+    member val OpenLinks: unit -> ILinkNetwork = (fun () -> null) with get, set
+
+    member val OpenLake: unit -> LakeConnection = (fun () -> null) with get, set
 
     /// Sets how long requests without a timeout of their own wait for the store.
     member _.SetPatience(span: TimeSpan) =
@@ -78,23 +72,27 @@ type internal BrokerStack
         ]
         |> ignore
 
-    /// Serves clients from an open cluster. Must run in the broker's process.
-    member _.Serve(engine: Tansu.Engine.Cluster) =
-        let authorizer = AclAuthorizer(settings.Acls, (fun () -> engine.Catalog))
-        core <- new BrokerCore(engine, settings, log, owner.Time, Authorizer = authorizer)
-        listeners.Start(BrokerWiring.DispatcherOf(core, HandlerList.Create core))
+    /// Runs the broker until `Stop`. `tuned` returns the cluster's options that no flag sets. Both members must run in
+    /// the broker's process.
+    member this.Run(openStore: StoreOpener, tuned: unit -> (string * obj) list, observer: BrokerObserver) : Task =
+        let ports =
+            BrokerPorts(
+                settings,
+                memory,
+                listeners,
+                log,
+                owner.Time,
+                OpenStore = openStore,
+                OpenLinks = (fun _ -> this.OpenLinks()),
+                OpenLake = (fun _ _ -> this.OpenLake()),
+                Tune = (fun (options: ClusterOptions) -> Determinism.set options (tuned ())),
+                Observer = observer
+            )
 
-    /// Shuts down gracefully, as after SIGTERM.
-    member _.Stop(grace: TimeSpan) : Task =
-        task {
-            let leaving = core.Cluster.LeaveAsync grace
+        (new BrokerRuntime(ports)).RunAsync stop.Token
 
-            let! _ =
-                Task.WhenAny(leaving, Task.Delay(TimeSpan.FromMilliseconds 400.0, owner.Time))
-
-            do! Task.WhenAll(leaving, listeners.StopAsync grace)
-            do! core.CloseAsync grace
-        }
+    /// Begins a graceful shutdown, as SIGTERM does.
+    member _.Stop() = stop.Cancel()
 
     /// Breaks the connections after the process was killed. A machine that fails too sends no resets.
     member _.Crash(withMachine: bool) = tcp.ResetAll(host, withMachine)

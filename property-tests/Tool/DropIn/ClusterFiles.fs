@@ -180,9 +180,24 @@ let private commands = [
         broker.Terminate() |> ignore
 
         use again = RealBroker.Start(scratch.Path, flags)
-        again.Log |> has [ "2 existing topics or quotas differ" ]
+        again.Log |> has [ "2 topics, ACLs or quotas differ" ]
         let expected = specOf (orders 4 "1d" + "- {name: other, partitions: 1}\n" + quota 2)
         Expect.equal (specOf (tool again 0 "export").Output) expected "the cluster"
+
+    testCase "a restart creates only the new entries of its file, and no deleted one"
+    <| fun () ->
+        use scratch = new Scratch()
+
+        let startWith (text: string) =
+            RealBroker.Start(scratch.Path, loopback @ [ "--apply"; save scratch "a.yaml" text ], superUser)
+
+        use first = startWith (reader + "topics: [gone]")
+        tool first 0 "topic delete gone --execute" |> ignore
+        tool first 0 "acl delete a --topic t --execute" |> ignore
+        first.Terminate() |> ignore
+        use second = startWith (reader + "topics: [gone, added]")
+        let left = specOf (tool second 0 "export").Output
+        Expect.equal (left.AclSpecs, left.TopicSpecs |> Array.map _.SpecName) ([||], [| "added" |]) "the cluster"
 
     testCase "a file that the cluster rejects changes nothing, also at startup"
     <| fun () ->

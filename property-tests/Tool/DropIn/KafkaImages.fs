@@ -126,6 +126,26 @@ let tests =
             create "alice" "b-secret" 1 |> has [ "TOPIC_AUTHORIZATION_FAILED" ]
             create "root" "r-secret" 0 |> ignore
 
+        testCase "Apache, SASL: a restart with unchanged settings restores no password and no user"
+        <| fun () ->
+            use scratch = new Scratch()
+
+            let settings =
+                sasl scratch "user_root=\"r-secret\" user_alice=\"a-secret\" user_gone=\"g-secret\""
+
+            use first = startWith scratch settings
+            let root = login first "sasl+tcp" "root" "r-secret"
+
+            toolWith root 0 ("user create alice --password-file " + save scratch "new" "b-secret")
+            |> ignore
+
+            toolWith root 0 "user delete gone --execute" |> ignore
+            first.Terminate() |> ignore
+            use second = startWith scratch settings
+
+            for user, password, exitCode in [ "alice", "b-secret", 0; "alice", "a-secret", 1; "gone", "g-secret", 1 ] do
+                toolWith (login second "sasl+tcp" user password) exitCode "topic list" |> ignore
+
         testCase "Apache, SSL: PKCS #12 stores, and clients need a certificate"
         <| fun () ->
             use scratch = new Scratch()

@@ -21,7 +21,7 @@ let private lines () = [
 
 let private hostTypes () =
     [|
-        typeof<Tansu.Host.Broker>
+        typeof<Tansu.Host.HostObserver>
         typeof<HttpRoutes>
         typeof<Tansu.Broker.Requests.Handler>
     |]

@@ -3,7 +3,7 @@ using Tansu.CommandLine;
 using Tansu.Lake.Catalogs;
 using Tansu.Lake.Storage;
 
-namespace Tansu.Host;
+namespace Tansu.Broker.Runtime;
 
 /// <summary>Opens the lake that the flags name.</summary>
 internal static class LakeWiring

@@ -7,14 +7,10 @@ using Tansu.Broker.Securing;
 using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Engine;
-using Tansu.Host.Network;
 
-namespace Tansu.Host;
+namespace Tansu.Broker.Runtime;
 
-/// <summary>
-/// Turns flags into the options of a broker's parts, and connects a broker with its network. These steps leave the
-/// process alone, which may be that of a user's tests (Tansu.Testing).
-/// </summary>
+/// <summary>Turns flags into the options of a broker's parts.</summary>
 internal static class BrokerWiring
 {
     /// <summary>
@@ -76,19 +72,20 @@ internal static class BrokerWiring
         };
     }
 
-    /// <summary>The limits of connections and requests, without TLS.</summary>
-    public static NetworkOptions NetworkOf(BrokerOptions options, MemoryPlan memory) => new()
-    {
-        MaxRequestBytes = memory.MaxRequestBytes,
-        MaxSmallRequestBytes = memory.SmallRequestBytes,
-        MaxBeginningBytes = memory.BeginningBytes,
-        MaxLargeRequestBytes = memory.LargeRequestBytes,
-        MaxConnections = memory.MaxConnections,
-        MaxConnectionsPerAddress = options.Get(BrokerFlags.MaxConnectionsPerIp),
-        MaxRequestBytesBeforeLogin = options.Has(BrokerFlags.OauthJwksUrl) ? FrameBuffer.FirstBytes : 8 * 1024,
-        SlowClientTimeout = options.Get(BrokerFlags.SlowClient),
-        IdleTimeout = options.Get(BrokerFlags.ConnectionIdle),
-    };
+    /// <summary>Sets the limits of connections and requests.</summary>
+    public static T Limit<T>(T network, BrokerOptions options, MemoryPlan memory)
+        where T : ConnectionOptions => network with
+        {
+            MaxRequestBytes = memory.MaxRequestBytes,
+            MaxSmallRequestBytes = memory.SmallRequestBytes,
+            MaxBeginningBytes = memory.BeginningBytes,
+            MaxLargeRequestBytes = memory.LargeRequestBytes,
+            MaxConnections = memory.MaxConnections,
+            MaxConnectionsPerAddress = options.Get(BrokerFlags.MaxConnectionsPerIp),
+            MaxRequestBytesBeforeLogin = options.Has(BrokerFlags.OauthJwksUrl) ? FrameBuffer.FirstBytes : 8 * 1024,
+            SlowClientTimeout = options.Get(BrokerFlags.SlowClient),
+            IdleTimeout = options.Get(BrokerFlags.ConnectionIdle),
+        };
 
     /// <summary>Stores what logins need. To be called before the broker serves clients.</summary>
     public static async Task PrepareLoginsAsync(BrokerCore broker)
