@@ -54,21 +54,29 @@ module StartupSettings =
 
         setting "quota" (CatalogAudit.describeEntity quota.SpecEntity) (String.concat "," limits)
 
-    let private applied (state: CatalogState) =
+    /// The recorded values of a flag's settings. An empty value says that the setting has left the flag.
+    let private applied (flag: string) (state: CatalogState) =
         Map [
             for record in Audit.all state.Trail do
-                if record.Change.Action = Action then
+                if record.Change.Action = Action && record.Change.Subject = flag then
                     for word in record.Change.Details.Split ' ' -> word.Substring(0, 8), word.Substring 8
         ]
 
     /// Returns the test for new or changed settings. `first` is the state that the process read first, perhaps hours
     /// before a failover let it write. Another broker's settings since then are newer than its own.
-    let isNew (first: CatalogState) (state: CatalogState) =
-        let before, now = applied first, applied state
+    let isNew (flag: string) (first: CatalogState) (state: CatalogState) =
+        let before, now = applied flag first, applied flag state
 
         Func<StartupSetting, bool>(fun one ->
             let value = now.TryFind one.SettingKey
             value <> Some one.SettingValue && value = before.TryFind one.SettingKey)
+
+    /// Lists a flag's applied settings without their values. Recording such a setting makes it new if it comes back.
+    let known (flag: string) (state: CatalogState) = [|
+        for KeyValue(key, value) in applied flag state do
+            if value <> "" then
+                { SettingKey = key; SettingValue = "" }
+    |]
 
     /// The commands that record settings of a flag as applied.
     let record (actor: Actor) (flag: string) (settings: seq<StartupSetting>) : CatalogCommand[] =

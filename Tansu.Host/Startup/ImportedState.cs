@@ -89,9 +89,15 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
     private async Task StoreUsersAsync(Dictionary<string, string> users)
     {
         var (stored, security) = (broker.Logins.Users, broker.Cluster.Catalog.Security);
+        var fresh = _changes.KeepNew(users, SettingOf);
+
+        // A restored cluster has a new secret. Its fingerprints then differ, although no password has changed.
+        var secret = StartupSettings.setting("secret", "", Convert.ToHexString(security.DecoySecret));
+        var isRestored = _changes.KeepNew([secret], static one => one).Length > 0 && _changes.IsKnown(secret);
         SecurityCommand[] commands =
         [
-            .. from user in _changes.KeepNew(users, SettingOf)
+            .. from user in fresh
+               where !(isRestored && _changes.IsKnown(SettingOf(user)))
                where Security.user(user.Key, first.Security).Equals(Security.user(user.Key, security))
                from mechanism in ScramMechanism.All
                where stored.Find(user.Key, mechanism)?.Match(mechanism, user.Value) != true

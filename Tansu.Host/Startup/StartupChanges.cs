@@ -13,22 +13,28 @@ internal sealed class StartupChanges(BrokerCore broker, string flag, CatalogStat
 {
     private static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(500);
 
-    private readonly Func<StartupSetting, bool> _isNew = StartupSettings.isNew(first, broker.Cluster.Catalog);
-    private readonly List<StartupSetting> _new = [];
-    private int _count;
+    private readonly Func<StartupSetting, bool> _isNew = StartupSettings.isNew(flag, first, broker.Cluster.Catalog);
+    private readonly HashSet<StartupSetting> _known = [.. StartupSettings.known(flag, first)];
+    private readonly List<StartupSetting> _given = [];
 
-    /// <summary>Returns the items that are new or changed, and notes them for <see cref="RecordAsync"/>.</summary>
+    /// <summary>Whether a setting has been applied before, with any value.</summary>
+    public bool IsKnown(StartupSetting setting) => _known.Contains(new(setting.SettingKey, ""));
+
+    /// <summary>Returns the items that are new or changed, and notes all for <see cref="RecordAsync"/>.</summary>
     public T[] KeepNew<T>(IEnumerable<T> items, Func<T, StartupSetting> settingOf)
     {
-        var all = items.Select(item => (Item: item, Setting: settingOf(item), Place: _count++));
-        var fresh = all.Where(one => _isNew(one.Setting)).ToList();
-        _new.AddRange(fresh.Where(static one => one.Place < StartupSettings.MaxRecorded).Select(static one => one.Setting));
-        return [.. fresh.Select(static one => one.Item)];
+        var all = items.Select(item => (Item: item, Setting: settingOf(item))).ToList();
+        _given.AddRange(all.Select(static one => one.Setting));
+        return [.. all.Where(one => _isNew(one.Setting)).Select(static one => one.Item)];
     }
 
-    /// <summary>Records the new settings, after all their changes have succeeded.</summary>
-    public Task RecordAsync() =>
-        SideBySide.RunAsync(StartupSettings.record(broker.Auditor.Itself, flag, _new), command => SubmitAsync(command));
+    /// <summary>Records the new and the removed settings, after all changes have succeeded.</summary>
+    public Task RecordAsync()
+    {
+        var removed = _known.ExceptBy(_given.Select(static one => one.SettingKey), static one => one.SettingKey);
+        var changed = _given.Take(StartupSettings.MaxRecorded).Concat(removed).Where(_isNew);
+        return SideBySide.RunAsync(StartupSettings.record(broker.Auditor.Itself, flag, changed), one => SubmitAsync(one));
+    }
 
     /// <summary>Submits a command and returns its reply.</summary>
     /// <exception cref="StoreRefusedException">The command was rejected, or could not be stored.</exception>

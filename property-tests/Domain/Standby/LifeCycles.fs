@@ -51,14 +51,27 @@ let private startup =
         testCase "applies once, and again when it has changed"
         <| fun () ->
             let after = applied (password "a") empty
-            Expect.isTrue ((StartupSettings.isNew empty empty).Invoke(password "a")) "new"
-            Expect.isFalse ((StartupSettings.isNew after after).Invoke(password "a")) "unchanged"
-            Expect.isTrue ((StartupSettings.isNew after after).Invoke(password "b")) "changed"
+            Expect.isTrue ((StartupSettings.isNew "--apply" empty empty).Invoke(password "a")) "new"
+            Expect.isFalse ((StartupSettings.isNew "--apply" after after).Invoke(password "a")) "unchanged"
+            Expect.isTrue ((StartupSettings.isNew "--apply" after after).Invoke(password "b")) "changed"
+
+        testCase "applies again after it was removed"
+        <| fun () ->
+            let first = applied (password "a") empty
+
+            let removed =
+                applied (Array.exactlyOne (StartupSettings.known "--apply" first)) first
+
+            Expect.isTrue ((StartupSettings.isNew "--apply" removed removed).Invoke(password "a")) "new"
+            Expect.isEmpty (StartupSettings.known "--kafka-config" first) "another flag"
 
         testCase "of a broker that waited for a promotion does not undo a newer one"
         <| fun () ->
             let first = applied (password "a") empty
-            Expect.isFalse ((StartupSettings.isNew first (applied (password "b") first)).Invoke(password "a")) "old"
+
+            Expect.isFalse
+                ((StartupSettings.isNew "--apply" first (applied (password "b") first)).Invoke(password "a"))
+                "old"
     ]
 
 let tests = TestList([ steps; startup ], Normal)

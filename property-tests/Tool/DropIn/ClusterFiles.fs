@@ -198,6 +198,11 @@ let private commands = [
         use second = startWith (reader + "topics: [gone, added]")
         let left = specOf (tool second 0 "export").Output
         Expect.equal (left.AclSpecs, left.TopicSpecs |> Array.map _.SpecName) ([||], [| "added" |]) "the cluster"
+        second.Terminate() |> ignore
+        use third = startWith "topics: [added]"
+        third.Terminate() |> ignore
+        use fourth = startWith "topics: [gone, added]"
+        (tool fourth 0 "topic list").Output |> has [ "gone" ]
 
     testCase "a file that the cluster rejects changes nothing, also at startup"
     <| fun () ->

@@ -126,7 +126,7 @@ let tests =
             create "alice" "b-secret" 1 |> has [ "TOPIC_AUTHORIZATION_FAILED" ]
             create "root" "r-secret" 0 |> ignore
 
-        testCase "Apache, SASL: a restart with unchanged settings restores no password and no user"
+        testCase "Apache, SASL: unchanged settings bring no password and no user back, even in a restored cluster"
         <| fun () ->
             use scratch = new Scratch()
 
@@ -141,10 +141,22 @@ let tests =
 
             toolWith root 0 "user delete gone --execute" |> ignore
             first.Terminate() |> ignore
-            use second = startWith scratch settings
+            let restored = $"file://{scratch.Path}/restored"
 
-            for user, password, exitCode in [ "alice", "b-secret", 0; "alice", "a-secret", 1; "gone", "g-secret", 1 ] do
-                toolWith (login second "sasl+tcp" user password) exitCode "topic list" |> ignore
+            let copied =
+                (run scratch.Path [] [ "restore"; "tansu-data"; restored; "--execute" ]).Result
+
+            Expect.equal copied.exitCode 0 copied.error
+
+            for store in [ []; [ "STORAGE_ENGINE", restored ]; [ "STORAGE_ENGINE", restored ] ] do
+                use again =
+                    startWith scratch (store @ List.filter (fst >> (<>) "CLUSTER_ID") settings)
+
+                for user, password, exitCode in
+                    [ "alice", "b-secret", 0; "alice", "a-secret", 1; "gone", "g-secret", 1 ] do
+                    toolWith (login again "sasl+tcp" user password) exitCode "topic list" |> ignore
+
+                again.Terminate() |> ignore
 
         testCase "Apache, SSL: PKCS #12 stores, and clients need a certificate"
         <| fun () ->
