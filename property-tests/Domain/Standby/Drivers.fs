@@ -156,7 +156,10 @@ let private start (rules: Rules) (view: View) (flags: Flags) : Step option =
 
 let private follow (rules: Rules) (view: View) (own: Place) (other: Place) =
     let decide (source: Store) (target: Store) =
-        rules.Follow (factsOf source) (factsOf target) (ancestry source target) (locateSource view own other)
+        let ofSource, ofTarget =
+            recognize target (factsOf source), recognize source (factsOf target)
+
+        rules.Follow ofSource ofTarget (ancestry source target) (locateSource view own other)
 
     Option.map2 decide (view.Read own) (view.Read other)
 
