@@ -121,7 +121,7 @@ type internal Node(bed: Testbed, number: int) =
                 Regressions.forgetForemostServer clock
 
             if bed.Has ArchiveInDataStore && bed.IsDataStoreAway && key.StartsWith "blobs/" then
-                Faults.away
+                { Faults.none with ReadFails = 1.0 }
             else
                 line.FaultsFor key
 

@@ -10,7 +10,7 @@ let casesOf<'Union> () = [
     for case in FSharpType.GetUnionCases typeof<'Union> -> FSharpValue.MakeUnion(case, [||]) :?> 'Union
 ]
 
-/// These features and `DataStoreOutage` have seeds of their own, so that older seeds keep their plans.
+/// The later features and `DataStoreOutage` have seeds of their own, so that older seeds keep their plans.
 let private laterFeatures = [ TinyState; Tiered; SkewedStore; StartupFile ]
 
 let features = casesOf<ClusterFeature>() |> List.except laterFeatures

@@ -70,10 +70,9 @@ module internal Regressions =
         let decide state command context =
             let decision = inner.Decide(state, command, context)
 
-            if (command: CatalogCommand).IsRecordChanges then
-                { decision with Events = [||] }
-            else
-                decision
+            match command with
+            | Audited(_, RecordChanges _) -> { decision with Events = [||] }
+            | _ -> decision
 
         Bent(inner, Decide = decide)
 

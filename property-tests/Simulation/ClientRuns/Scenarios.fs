@@ -92,7 +92,7 @@ let dataStoreOutage (random: Random) (plan: Plan) = {
         Enabled =
             plan.Enabled + set [ Tiered; TinyState ]
             - set [ Quotas; DataObjects; SmallMemory; Level3 ]
-        Clients = client 4 CommitsAsync :: newTransactions 4
+        Clients = client 4 CommitsAsync :: client 5 (Produces Idempotent) :: newTransactions 4
         Injected = [
             fault DataStoreOutage (random.Next(8000, 15_000)) (random.Next(10_000, 20_000))
         ]

@@ -37,11 +37,9 @@ let check (bed: Testbed) =
         | Some limit -> bed.Findings.Count $"known limit: {limit}"
         | None -> bed.Findings.Violation $"{anomaly}"
 
-    if
-        Plan.hasOnlyDataStoreOutage bed.Plan
-        && bed.Findings.Counts.ContainsKey "request timeout"
-    then
-        bed.Findings.Violation "stalled: a request that needs no data store has timed out"
+    for event in List.filter bed.Findings.Counts.ContainsKey [ "request timeout"; "storage error" ] do
+        if Plan.hasOnlyDataStoreOutage bed.Plan then
+            bed.Findings.Violation $"stalled: a {event}, although no request needs the data store"
 
     for event in bed.Findings.Counts.Keys do
         match event.Split ": " with

@@ -125,6 +125,10 @@ type BrokerConnection(context: ClientContext, node: Node) =
                     string frame
 
             context.Log(fun () -> $"{typeof<'Request>.Name} at {fst node.Address}: {outcome ()}")
+
+            if reply.Error = ErrorCode.KafkaStorageError then
+                context.Note "storage error"
+
             reply.Response |> Option.iter (box >> throttle)
             onReply reply
 
