@@ -80,11 +80,13 @@ public static class BrokerCommand
         await using var registryPort = StartRegistry(options, tls, metrics, disruptions, log);
 
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
-        var ports = new BrokerPorts(BrokerSettings.From(options, memory, bound), memory, listeners, log, TimeProvider.System)
+        var settings = BrokerSettings.From(options, memory, bound);
+        var ports = new BrokerPorts(settings, memory, listeners, log, TimeProvider.System)
         {
             OpenLinks = store => LinkPort.Open(options, bound[0].Address, store, log),
             Download = KeyDownload.GetAsync,
-            Observer = new HostObserver(tasks, listeners, tls, metrics, metricsListener, outOfMemory, heapBytes, startedAt),
+            Observer = new HostObserver(
+                tasks, listeners, tls, metrics, metricsListener, outOfMemory, heapBytes, startedAt),
         };
         log.Debug("The heap may grow to {HeapBytes} bytes: {Memory}", heapBytes, memory);
         if (!await new BrokerRuntime(ports).RunAsync(signalled).ConfigureAwait(false))

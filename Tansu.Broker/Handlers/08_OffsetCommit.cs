@@ -82,12 +82,19 @@ internal sealed class OffsetCommitHandler(
                 groupAccess.Settings.CoordinatorTimeout),
             tooLarge: ErrorCode.InvalidCommitOffsetSize);
         submitted?.TrySetResult();
-        var (reply, error) = await committing;
+        var (reply, error) = ((GroupReply?)null, CoordinatorAccess.NotNow);
+        try
+        {
+            (reply, error) = await committing;
+        }
+        finally
+        {
+            // Java's consumer never retries an asynchronous commit, so a lower offset from it is a seek.
+            var mayBeRetried = error is CoordinatorAccess.NotNow or ErrorCode.CoordinatorLoadInProgress
+                && ClientFamilies.Of(context) is not (ClientFamily.Java or ClientFamily.Streams);
+            retries.Finish(request.GroupId, request.MemberId, batch.Offsets, mayBeRetried);
+        }
 
-        // Java's consumer never retries an asynchronous commit, so a lower offset from it is a seek.
-        var mayBeRetried = error is CoordinatorAccess.NotNow or ErrorCode.CoordinatorLoadInProgress
-            && ClientFamilies.Of(context) is not (ClientFamily.Java or ClientFamily.Streams);
-        retries.Finish(request.GroupId, request.MemberId, batch.Offsets, mayBeRetried);
         watches.Note(context, request, begun);
         if (error == ErrorCode.GroupIdNotFound && context.Version < FirstVersionWithGroupIdNotFound)
         {

@@ -15,7 +15,7 @@ using Tansu.Log;
 
 namespace Tansu.Broker.Runtime;
 
-/// <summary>One opening of the cluster: its store, and a broker's services on it.</summary>
+/// <summary>An opening of the cluster: its store, and a broker's services on it.</summary>
 internal sealed class OpenCluster(string url, IStore store, BrokerCore core, Task<StoreMove?> ended) : IAsyncDisposable
 {
     /// <summary>
@@ -77,7 +77,8 @@ internal sealed class OpenCluster(string url, IStore store, BrokerCore core, Tas
             if (dataUrl is not null)
             {
                 stores = new TwoStores(
-                    stores, new(late => DataStoreConnection.OpenAsync(dataUrl, ofStores, late, ports.OpenStore), clock));
+                    stores,
+                    new(late => DataStoreConnection.OpenAsync(dataUrl, ofStores, late, ports.OpenStore), clock));
             }
 
             ILinkNetwork? links = null;

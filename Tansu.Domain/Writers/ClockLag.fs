@@ -1,4 +1,4 @@
-/// The rules for a broker whose wall clock lags after a freeze. See docs/internals/clocks.md. Times are in milliseconds.
+/// Rules for a broker whose wall clock lags after a freeze. See docs/internals/clocks.md. Times are in milliseconds.
 [<RequireQualifiedAccess>]
 module Tansu.Domain.Writers.ClockLag
 

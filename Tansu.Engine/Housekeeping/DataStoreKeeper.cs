@@ -9,7 +9,7 @@ namespace Tansu.Engine.Housekeeping;
 
 /// <summary>
 /// Keeps the first of two stores small. Moves its objects to the data store, except the archive, and has producers
-/// refused while too many records wait there (<c>--data-store-backlog</c>). Each shard has an equal share of that limit.
+/// refused while too many records wait there (<c>--data-store-backlog</c>). Each shard has an equal share of it.
 /// </summary>
 public sealed class DataStoreKeeper
 {

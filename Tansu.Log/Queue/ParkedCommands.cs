@@ -75,7 +75,7 @@ internal sealed class ParkedCommands<TState, TCommand, TEvent, TReply>(ReplicaOp
         }
     }
 
-    /// <summary>Returns the commands to park. A parked data object holds earlier commands too, hence the loop.</summary>
+    /// <summary>Returns the commands to park. Repeats, since a data object parks earlier commands too.</summary>
     private static List<PendingCommand<TCommand, TReply>> Blocked(
         List<PendingCommand<TCommand, TReply>> commands, HashSet<PendingCommand<TCommand, TReply>> reading)
     {
@@ -115,7 +115,8 @@ internal sealed class ParkedCommands<TState, TCommand, TEvent, TReply>(ReplicaOp
         return load;
     }
 
-    private void MoveFrom(Round<TState, TCommand, TEvent, TReply> round, List<PendingCommand<TCommand, TReply>> commands)
+    private void MoveFrom(
+        Round<TState, TCommand, TEvent, TReply> round, List<PendingCommand<TCommand, TReply>> commands)
     {
         round.Remove(commands);
         _parked.InsertRange(0, commands);

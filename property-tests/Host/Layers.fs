@@ -92,7 +92,12 @@ let tests =
 
         test "only wiring code and the metrics port use BrokerCore" {
             let core = typeof<Tansu.Broker.Core.BrokerCore>
-            let wiring = Set [ "BrokerCore"; "AccessWiring"; "HandlerList"; "WebWiring" ]
+
+            let runtime =
+                Set [ "BrokerObserver"; "BrokerRuntime"; "BrokerWiring"; "OpenCluster" ]
+
+            let wiring =
+                runtime + Set [ "BrokerCore"; "AccessWiring"; "HandlerList"; "WebWiring" ]
 
             let users = [
                 for project in [ "Tansu.Broker"; "Tansu.Web" ] do

@@ -41,7 +41,7 @@ public interface IStore : IAsyncDisposable
     /// <summary>The database's timeline; 0 if unknown, and for other stores.</summary>
     long Timeline => 0;
 
-    /// <summary>Faults when another broker takes the directory, or the database rolls back; null if neither can.</summary>
+    /// <summary>Faults when another broker takes the directory, or the database rolls back; else null.</summary>
     Task? Lost => null;
 
     /// <summary>Counts the requests that an object store charges for; null for other stores.</summary>

@@ -104,7 +104,7 @@ let private delays =
 let private decoys =
     testCase "an unknown user's salt looks like those of other users, and stays when somebody changes a password"
     <| fun () ->
-        // One secret in a hundred gives all 200 names the same model, so the secret is fixed.
+        // The secret is fixed, because one in a hundred gives all 200 names the same model.
         let secret = Array.init 32 byte
 
         /// Users with salts as this tool makes them.

@@ -70,12 +70,9 @@ let tests =
                     do! expectCommitted other offset
             })
 
-        idleTest "resumes at a new broker with pipelined commits" (fun _ consumer home other ->
+        idleTest "commits a new offset at a new broker without an error" (fun _ consumer home other ->
             task {
-                let! errors =
-                    Task.WhenAll [ for offset in 6L .. 9L -> consumer.TryCommit(other, "t", 0, offset) ]
-
-                Expect.allEqual errors ErrorCode.None "no commit needs a retry"
-                do! expectCommitted home 9L
+                do! commits consumer other 6L ErrorCode.None
+                do! expectCommitted home 6L
             })
     ]

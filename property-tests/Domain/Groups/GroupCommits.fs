@@ -312,8 +312,9 @@ let private retention =
             let world =
                 stable [ "m1" ]
                 |> commits (commitOf "m1" 1 [ offset 1 0 1L; offset 2 0 2L ])
-                |> later (retentionMs - 1L)
+                |> later (retentionMs + 599_999L)
 
+            // Repetitions of the commit go unwritten for ten minutes.
             world |> expire |> expectOnly GroupDone
             let world = later 1L world
             Expect.equal (expire world).Events [ OffsetsDeleted [| key 2 0 |] ] "the members read t"
