@@ -16,12 +16,14 @@ internal static class BatchOffsets
     /// <param name="baseOffset">The offset of the first record.</param>
     /// <param name="maxTimestampMs">The largest timestamp of the batches, according to the log.</param>
     /// <param name="leaderEpoch">The leader epoch.</param>
-    public static void Place(Span<byte> bytes, long baseOffset, long maxTimestampMs, int leaderEpoch = LeaderEpoch)
+    /// <param name="keepsOffsets">Whether the batches have their offsets already, which may have gaps.</param>
+    public static void Place(
+        Span<byte> bytes, long baseOffset, long maxTimestampMs, int leaderEpoch = LeaderEpoch, bool keepsOffsets = false)
     {
         var next = baseOffset;
         while (RecordBatchHeader.TryRead(bytes, out var header) && header.TotalLength <= bytes.Length)
         {
-            PlaceOne(bytes, next, maxTimestampMs, leaderEpoch);
+            PlaceOne(bytes, keepsOffsets ? header.BaseOffset : next, maxTimestampMs, leaderEpoch);
             next += header.LastOffsetDelta + 1L;
             bytes = bytes[header.TotalLength..];
         }

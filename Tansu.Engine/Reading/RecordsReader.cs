@@ -386,7 +386,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         }
 
         var placed = bytes.ToArray();
-        BatchOffsets.Place(placed, chunk.BaseOffset, chunk.MaxTimestampMs, LeaderEpoch);
+        BatchOffsets.Place(placed, chunk.BaseOffset, chunk.MaxTimestampMs, LeaderEpoch, chunk.Source.IsSegment);
         return placed;
     }
 

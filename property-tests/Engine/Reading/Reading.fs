@@ -373,4 +373,33 @@ let private waiting =
             Expect.isTrue (waiter.Changed.Wait patience) "signalled again")
     ]
 
-let tests = testList "reading" [ reading; waiting ]
+let private compacted =
+    testCaseTask "a cached segment keeps the gaps between its offsets in a later leader epoch" (fun () ->
+        task {
+            let! one = openMember (MemorySpace())
+
+            let batchAt (offset: int64) =
+                let bytes = recordBatch 3 10
+                RecordBatchEditor.SetBaseOffset(Span bytes, offset)
+                RecordBatchEditor.SetPartitionLeaderEpoch(Span bytes, 0)
+                bytes
+
+            let bytes = Array.collect batchAt [| 7L; 20L; 30L |]
+
+            let chunk: Chunk = {
+                BaseOffset = 7L
+                LastOffset = 32L
+                Source = Segment "segment"
+                Position = 0
+                Length = bytes.Length
+                MaxTimestampMs = 2L
+            }
+
+            one.reader.LeaderEpoch <- 1
+            one.reader.Keep(chunk, Buffers.ReadOnlySequence bytes)
+            let served = Array.zeroCreate<byte> bytes.Length
+            Expect.isTrue (one.reader.TryCopy(chunk, Span served)) "cached"
+            Expect.equal (baseOffsets (ReadOnlyMemory served)) [ 7L; 20L; 30L ] "the offsets"
+        })
+
+let tests = testList "reading" [ reading; compacted; waiting ]
