@@ -138,6 +138,14 @@ public sealed class Promotion(StorePlace place, Actor actor)
             await (copied.Detached() with { FormerUrls = [] }).SaveAsync(store, cancellationToken);
         }
 
+        if (!isCopy && !StoreLocator.IsAt(place, plan.RecordedUrl)
+            && await PairLocations.ReadAsync(store, cancellationToken) is null)
+        {
+            // The store may be a copy. Without a record of its place, its brokers would fence the original's source.
+            await new PairLocations(plan.RecordedUrl, plan.OldStore, own.Catalog.Note!.OtherId)
+                .SaveAsync(store, cancellationToken);
+        }
+
         var fenced = plan.Step == PromotionStep.FenceAndOpen
             ? await TryOldAsync(FenceAsync, FencePatience, cancellationToken)
             : null;

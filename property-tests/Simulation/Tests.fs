@@ -195,6 +195,14 @@ let tests =
                 expectSound [ Workers.run Sound (Moves.firstSeed + 61) ])
         )
 
+        // A copy without the pair's record is promoted, a lost schema log returns, and two brokers follow at once.
+        Layer.slow (
+            testCase "seeds with a standby that have found bugs" (fun () ->
+                expectSound [
+                    for offset in [ 100_009; 100_018; 100_021 ] -> Workers.run Sound (Moves.firstSeed + offset)
+                ])
+        )
+
         Layer.slow (
             testCase "an erasure ends while unlinked brokers audit the standby" (fun () ->
                 expectSound [ Workers.run Sound (Moves.firstSeed + 20) ])

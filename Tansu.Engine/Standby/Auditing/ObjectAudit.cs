@@ -13,7 +13,7 @@ namespace Tansu.Engine.Standby;
 /// <param name="options">The limits.</param>
 /// <param name="onDamage">Runs before each repair of the standby.</param>
 internal sealed class ObjectAudit(
-    Func<ShardCopy> standby, Func<Task<ShardCopy>> sourceAsync, CopyOptions options, Action onDamage)
+    Func<ShardCopy> standby, Func<Task<ShardCopy>> sourceAsync, CopyOptions options, Func<Task> onDamage)
 {
     /// <summary>Receives the bytes of each object that has been verified. Any thread may call it.</summary>
     public Action<long>? OnRead { get; init; }
@@ -83,7 +83,7 @@ internal sealed class ObjectAudit(
 
             if (!isSource)
             {
-                onDamage();
+                await onDamage();
             }
 
             var left = await repair.RepairAsync(name, pieces[name], token);

@@ -251,11 +251,17 @@ internal sealed class StandbyAudit(
     private ObjectAudit ObjectsOf(StandbySession session, int index, Action<long>? onRead)
     {
         var (logs, replica) = (session.Follower.Shards[index], cluster.Shards[index]);
-        return new(Standby, SourceAsync, options, () => progress.OnAuditFailed(null))
+        return new(Standby, SourceAsync, options, OnDamageAsync)
         {
             OnRead = onRead,
             Corrupt = _corrupt,
         };
+
+        async Task OnDamageAsync()
+        {
+            await logs.Target.RequireCurrentAsync(stopping);
+            progress.OnAuditFailed(null);
+        }
 
         ShardCopy Standby() =>
             new(session.Target.Catalog.Latest.State, logs.Target.Latest.State, logs.Target.Log, session.Target.Blobs);

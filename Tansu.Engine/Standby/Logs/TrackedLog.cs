@@ -77,6 +77,15 @@ internal sealed class TrackedLog<TState, TEvent>(PastLog<TState, TEvent> past) :
     public override async Task<LogPosition?> FindAsync(long number, CancellationToken cancellationToken) =>
         (await past.FindEntryAsync(number, cancellationToken))?.PositionAt(number);
 
+    /// <summary>Throws if another follower has appended after the known end, so that the known state is old.</summary>
+    public async Task RequireCurrentAsync(CancellationToken cancellationToken)
+    {
+        if (await FindAsync(End.Entry + 1, cancellationToken) is { } next && next.TimelineId != _writer)
+        {
+            throw new OvertakenException(Log.Name);
+        }
+    }
+
     public override async Task<bool> HasEndAsync(CancellationToken cancellationToken)
     {
         try

@@ -9,7 +9,11 @@ internal static class PairAncestry
     /// <summary>Tests whether the source's history includes everything that the target has.</summary>
     public static async Task<Ancestry> OfAsync(TrackedStore source, TrackedStore target, CancellationToken token)
     {
-        var logs = LogsOf(source, target).Select(log => OfLogAsync(source, log.Source, log.Target, token));
+        // A failover can leave a log that the catalog no longer names. No cut has it when the source adds it again.
+        var cut = target.Catalog.Role == StoreRole.Following ? target.NotedCut : StandbyCut.Nothing;
+        var logs = LogsOf(source, target)
+            .Where(log => cut.IsEmpty || log.Target == target.Catalog || cut.EntryAt(log.Target.Place) > 0)
+            .Select(log => OfLogAsync(source, log.Source, log.Target, token));
         var ancestry = (await Task.WhenAll(logs)).Max();
 
         // Version 0.3.0 records no timelines, so the offsets may be the only evidence.
