@@ -338,10 +338,16 @@ type Broker(number: int, world: World) =
     /// Runs work that has no Kafka API inside the broker. Fails with `TimeoutException` or `NotThereException`.
     member this.Run(client: Process, timeout: TimeSpan, work: Broker -> Task<'Reply>) : Task<'Reply> =
         let start () =
-            if isNull this.Engine || isStopping then
-                raise (NotThereException())
-            else
-                work this
+            task {
+                if isNull this.Engine || isStopping then
+                    raise (NotThereException())
+
+                try
+                    return! work this
+                with :? ObjectDisposedException when isStopping ->
+                    // A shutdown closes the store, and the client sees a broken connection.
+                    return raise (TimeoutException())
+            }
 
         scheduler.Spawn(this.Process, start).WaitAsync(timeout, client.Time)
 
