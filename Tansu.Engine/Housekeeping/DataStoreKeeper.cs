@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Globalization;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Domain;
 using Tansu.Engine.Background;
 using Tansu.Log;
 
@@ -87,15 +88,13 @@ public sealed class DataStoreKeeper
         Invariant.Require(_turn.IsTaken, "objects move only in the turn of a pass");
 
         // Leave the newest objects: consumers at other brokers read them soon, and the first store is faster.
-        var (before, runs) = (clock.GetUtcNow() - pause, RunsOf(shard));
+        var (before, state) = (clock.GetUtcNow() - pause, shard.Replica.Current.State);
+        var runs = RunsOf(state);
         var (begun, objects, bytes, isLeft) = (clock.GetTimestamp(), 0, 0L, true);
         while (isLeft && clock.GetElapsedTime(begun) < pause)
         {
             var moved = await both.MoveAsync(
-                DataObjectName.Prefix(name),
-                found => found.LastModified < before && !runs.ContainsKey(found.Name),
-                _limits.MemoryBytes,
-                cancellationToken);
+                DataObjectName.Prefix(name), MayMove, _limits.MemoryBytes, cancellationToken);
             (objects, bytes, isLeft) = (objects + moved.Objects, bytes + moved.Bytes, moved.Objects > 0);
         }
 
@@ -116,6 +115,10 @@ public sealed class DataStoreKeeper
         {
             await both.CopyBackAsync(DataObjectName.Prefix(name), runs, cancellationToken);
         }
+
+        // An object that the state does not know may be a new run, whose date came from a lagging server.
+        bool MayMove(BlobInfo found) => !runs.ContainsKey(found.Name) && found.LastModified < before.AddMinutes(
+            state.Objects.ContainsKey(found.Name) || state.Garbage.ContainsKey(found.Name) ? 0 : -1);
     }
 
     /// <summary>Measures the shards that have changed, or that refuse producers. Otherwise the job does.</summary>
@@ -148,14 +151,14 @@ public sealed class DataStoreKeeper
     }
 
     /// <summary>The archive's objects with their lengths. Producers and groups need them during an outage.</summary>
-    private static Dictionary<string, int> RunsOf(ClusterShard shard) =>
-        shard.Replica.Current.State.Archive.ToDictionary(static run => run.Index.ObjectName, RunCodec.LengthOf);
+    private static Dictionary<string, int> RunsOf(ShardState state) =>
+        state.Archive.ToDictionary(static run => run.Index.ObjectName, RunCodec.LengthOf);
 
     /// <summary>Older objects do not count: a cluster that has just gained its data store may have terabytes.</summary>
     private async Task<long> NewObjectBytesAsync(ClusterShard shard)
     {
         var (bytes, prefix) = (0L, DataObjectName.Prefix(ClusterShard.LogName(shard.Index)));
-        var runs = RunsOf(shard);
+        var runs = RunsOf(shard.Replica.Current.State);
         await foreach (var found in _first.ListAsync(prefix, _turn.Stopping))
         {
             _sinceMs ??= await FindSinceAsync();
