@@ -7,7 +7,8 @@ internal sealed class CommitRetries(TimeProvider clock)
 {
     private const long MaxBytes = 4 << 20;
 
-    private readonly Dictionary<(string Group, string Member, TopicPartition Partition), SentCommits> _sent = [];
+    /// <summary>After a rebalance, a member consumes records again, and may reach a failed offset anew.</summary>
+    private readonly Dictionary<(string Group, string Member, int Generation, TopicPartition), SentCommits> _sent = [];
 
     /// <summary>An upper bound of the memory of the partitions without a commit in flight.</summary>
     private long _bytes;
@@ -15,14 +16,14 @@ internal sealed class CommitRetries(TimeProvider clock)
     private long NowMs => (long)clock.GetElapsedTime(0).TotalMilliseconds;
 
     /// <summary>Notes a commit, and returns the offsets to submit in its place.</summary>
-    public OffsetToCommit[] Arrive(string group, string member, List<OffsetToCommit> offsets)
+    public OffsetToCommit[] Arrive(string group, string member, int generation, List<OffsetToCommit> offsets)
     {
         var (nowMs, submitted) = (NowMs, new OffsetToCommit[offsets.Count]);
         lock (_sent)
         {
             for (var index = 0; index < submitted.Length; index++)
             {
-                var key = (group, member, offsets[index].Partition);
+                var key = (group, member, generation, offsets[index].Partition);
                 _sent[key] = RetriedCommits.arrive(nowMs, offsets[index], _sent.GetValueOrDefault(key));
                 submitted[index] = _sent[key].NewestCommit;
             }
@@ -32,14 +33,14 @@ internal sealed class CommitRetries(TimeProvider clock)
     }
 
     /// <summary>Notes the outcome of a commit that has arrived.</summary>
-    public void Finish(string group, string member, List<OffsetToCommit> offsets, bool isRetriable)
+    public void Finish(string group, string member, int generation, List<OffsetToCommit> offsets, bool isRetriable)
     {
         var nowMs = NowMs;
         lock (_sent)
         {
             foreach (var offset in offsets)
             {
-                var key = (group, member, offset.Partition);
+                var key = (group, member, generation, offset.Partition);
                 _sent.Remove(key, out var known);
                 var sent = RetriedCommits.finish(nowMs, offset.Offset, isRetriable, known!);
                 if (!RetriedCommits.isSettled(nowMs, sent))

@@ -70,13 +70,14 @@ internal sealed class OffsetCommitHandler(
         }
 
         var begun = context.Connection.TimeProvider.GetTimestamp();
-        var offsets = retries.Arrive(request.GroupId, request.MemberId, batch.Offsets);
+        var generation = request.GenerationIdOrMemberEpoch;
+        var offsets = retries.Arrive(request.GroupId, request.MemberId, generation, batch.Offsets);
         var committing = CoordinatorCalls.AskGroupAsync(
             () => shard.Groups.CommitAsync(
                 request.GroupId,
                 request.MemberId,
                 request.GroupInstanceId,
-                request.GenerationIdOrMemberEpoch,
+                generation,
                 offsets,
                 request.RetentionTimeMs,
                 groupAccess.Settings.CoordinatorTimeout),
@@ -92,7 +93,7 @@ internal sealed class OffsetCommitHandler(
             // Java's consumer never retries an asynchronous commit, so a lower offset from it is a seek.
             var mayBeRetried = error is CoordinatorAccess.NotNow or ErrorCode.CoordinatorLoadInProgress
                 && ClientFamilies.Of(context) is not (ClientFamily.Java or ClientFamily.Streams);
-            retries.Finish(request.GroupId, request.MemberId, batch.Offsets, mayBeRetried);
+            retries.Finish(request.GroupId, request.MemberId, generation, batch.Offsets, mayBeRetried);
         }
 
         watches.Note(context, request, begun);
