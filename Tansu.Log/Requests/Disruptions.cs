@@ -18,6 +18,8 @@ public sealed class Disruptions : IDisposable
     /// </summary>
     private const long StoreErrorMs = 2000;
 
+    private const long NoLead = long.MinValue;
+
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(250);
 
     private readonly Lock _lock = new();
@@ -29,6 +31,7 @@ public sealed class Disruptions : IDisposable
     private long _disruptedAtMs;
     private long _othersWroteAtMs;
     private long _newestEntryMs;
+    private long _leadOverStoreMs = NoLead;
 
     /// <summary>Starts a timer, whose missed ticks reveal a stall.</summary>
     public Disruptions(TimeProvider clock)
@@ -91,14 +94,15 @@ public sealed class Disruptions : IDisposable
     /// <summary>Follows the store requests that a write can wait for, and the time in the store's responses.</summary>
     internal void Watch(StoreMeasures? store, StoreClock? storeClock = null)
     {
+        Volatile.Write(ref _leadOverStoreMs, NoLead);
+
         // A lost update of an average does no harm.
         var usualMs = new long[StoreMeasures.Kinds.Length];
         store?.OnEnded = (kind, took) =>
         {
-            // While no other broker writes, only the store reveals that both local clocks were frozen.
-            if (storeClock?.WallClockLag > TimeSpan.Zero)
+            if (took is not null && storeClock?.StoreTime is { } storeTime)
             {
-                Advance(storeClock.GetUtcNow().ToUnixTimeMilliseconds(), StoreErrorMs);
+                FollowStore(storeTime.ToUnixTimeMilliseconds());
             }
 
             if (kind is not (StoreRequestKind.Append or StoreRequestKind.ReadEntries or StoreRequestKind.PutObject))
@@ -119,6 +123,21 @@ public sealed class Disruptions : IDisposable
 
     /// <summary>Exchanges the time with the linked brokers.</summary>
     internal void Watch(Peers? peers) => _peerClocks = peers is null ? null : new(peers, _clock, ms => NowMs(ms));
+
+    /// <summary>Lets the store reveal that both local clocks were frozen, however far they were ahead of it.</summary>
+    private void FollowStore(long storeMs)
+    {
+        var (nowMs, leadMs) = (NowMs(), Volatile.Read(ref _leadOverStoreMs));
+        if (leadMs != NoLead && storeMs + leadMs - nowMs >= Staleness.TakeoverMs)
+        {
+            Advance(storeMs + leadMs, StoreErrorMs);
+        }
+        else if (leadMs == NoLead || nowMs >= LastStall.RetransmitsUntilMs)
+        {
+            // Just after a stall, a response may be older than the stall.
+            Volatile.Write(ref _leadOverStoreMs, nowMs - storeMs);
+        }
+    }
 
     private long Advance(long shownMs, long errorMs)
     {

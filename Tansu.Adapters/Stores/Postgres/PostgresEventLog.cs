@@ -262,7 +262,9 @@ internal sealed class PostgresEventLog(
     public async ValueTask<Snapshot?> LoadSnapshotAsync(long belowNumber, CancellationToken cancellationToken)
     {
         ObjectDisposedException.ThrowIf(IsDisposed, this);
-        return await _snapshots.LoadAsync(belowNumber, cancellationToken).ConfigureAwait(false);
+        var snapshot = await _snapshots.LoadAsync(belowNumber, cancellationToken).ConfigureAwait(false);
+        _seen.Note(snapshot?.Number ?? 0, head: default);
+        return snapshot;
     }
 
     public async ValueTask TrimAsync(long below, CancellationToken cancellationToken)

@@ -52,6 +52,23 @@ internal sealed class S3Continuity(S3Client client, S3Keys keys, S3Entries entri
         Seen.Note(head.Number, new(head.Head));
     }
 
+    /// <summary>Notes the last entry of a loaded snapshot, since the broker may see no later one.</summary>
+    public async Task NoteSnapshotAsync(long number, CancellationToken cancellationToken)
+    {
+        try
+        {
+            if (client.Options.EndsAtFailover)
+            {
+                var found = await entries.ReadHeadAsync(number, cancellationToken).ConfigureAwait(false);
+                Seen.Note(number, new(found?.Head ?? default));
+            }
+        }
+        catch (StoreRefusedException)
+        {
+            // The snapshot replaces the corrupt entry.
+        }
+    }
+
     /// <summary>After an interruption, checks that the bucket still has the newest entry that was seen.</summary>
     /// <exception cref="StoreRolledBackException">The entry is lost or replaced, and was not trimmed.</exception>
     public Task VerifyAsync(CancellationToken cancellationToken) =>

@@ -185,6 +185,7 @@ internal sealed class S3EventLog : IEventLog
     {
         Check(cancellationToken);
         var hint = await ReadHintAsync(cancellationToken).ConfigureAwait(false);
+        var noting = Task.CompletedTask;
         if (belowNumber == long.MaxValue)
         {
             _readAhead.ExpectBacklog();
@@ -192,10 +193,13 @@ internal sealed class S3EventLog : IEventLog
             {
                 // The caller reads on from the newest snapshot. Reading those entries now saves a round trip.
                 _readAhead.Start(hint.Newest + 1, cancellationToken);
+                noting = _continuity.NoteSnapshotAsync(hint.Newest, cancellationToken);
             }
         }
 
-        return await _snapshots.LoadAsync(hint, belowNumber, cancellationToken).ConfigureAwait(false);
+        var loading = _snapshots.LoadAsync(hint, belowNumber, cancellationToken);
+        await Task.WhenAll(loading, noting).ConfigureAwait(false);
+        return await loading.ConfigureAwait(false);
     }
 
     public async ValueTask TrimAsync(long below, CancellationToken cancellationToken)

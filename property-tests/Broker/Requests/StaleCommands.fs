@@ -143,6 +143,16 @@ let tests =
             scene.HangUp()
             Expect.isFalse (scene.Stores()) "after the client has hung up")
 
+        scene "are dropped after a freeze that is shorter than the lead of the broker's clock" (fun scene ->
+            scene.Stall(0.0, 0.0, 8.0)
+            scene.Run 20.0
+            scene.Accept(Some 0.0)
+            scene.StoreReportsTime()
+            scene.Stall(4.0, 0.0, 0.0)
+            scene.StoreReportsTime()
+            scene.OtherWrites()
+            Expect.isFalse (scene.Stores()) "stored")
+
         scene "may be retransmitted for the whole length of a freeze that is revealed in two steps" (fun scene ->
             scene.Stall(8.0, 0.0, 4.0)
             scene.Stall(0.0, 0.0, 4.0)

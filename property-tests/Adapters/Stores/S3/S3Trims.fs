@@ -157,6 +157,33 @@ let private rolledBack = [
                 Expect.equal [ for found in listing -> found.Name ] (List.map keyOf remaining) "entries"
             })
 
+    for name, lastEntry in [ "shorter", 3L; "equally long", 5L ] do
+        testCaseTask $"a broker that has seen only a snapshot does not append to a history that is {name}" (fun () ->
+            task {
+                use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+                use! writer = openFrom (mock.Endpoint 0) (at "test/blobs/x")
+                let! written = writer.OpenLogAsync("shard-0", none)
+                do! appendRange written 1L 5L
+                do! written.SaveSnapshotAsync(5L, Buffers.ReadOnlySequence [| 1uy |], none)
+                let clock = TwoClocks()
+                let options = StoreOptions(TimeProvider = clock, EndsAtFailover = true)
+                use! store = openFrom (mock.Endpoint 0) { at "test/blobs/x" with options = options }
+                let! log = store.OpenLogAsync("shard-0", none)
+                let! _ = log.LoadSnapshotAsync(Int64.MaxValue, none)
+                let! _ = readHeads log 5L 1
+
+                use! outer = openFrom (mock.Endpoint 0) (at "test")
+                let entries = [| for number in 4..5 -> $"x/shard-0/entries/{number:D20}" |]
+                do! outer.Blobs.DeleteAsync(entries, none)
+
+                for number in 4L .. lastEntry do
+                    let! outcome = tryAppend written number [| 99uy |] (payloadOf number)
+                    Expect.equal outcome AppendOutcome.Appended "the new history"
+
+                clock.Monotonic <- TimeSpan.FromMinutes 2.0
+                do! failsWith<StoreRolledBackException> "an append" (fun () -> tryAppend log 6L [| 1uy |] [||])
+            })
+
     for name, lastEntry in [ "shorter", 3L; "equally long", 5L; "longer", 7L ] do
         testCaseTask $"after an outage a broker does not use a bucket with another history that is {name}" (fun () ->
             task {
