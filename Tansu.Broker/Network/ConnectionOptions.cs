@@ -22,6 +22,9 @@ public record ConnectionOptions(TimeProvider TimeProvider)
     /// </summary>
     public int MaxInFlightRequests { get; init; } = 256;
 
+    /// <summary>The same for a connection that produces. Memory usually limits those requests first.</summary>
+    public int MaxInFlightProduces { get; init; } = 8192;
+
     /// <summary>
     /// The most bytes in unanswered requests of one connection. At this limit the broker reads no more from it. One
     /// request is always read, however large. 128 MiB.

@@ -243,8 +243,11 @@ internal sealed class Connection
 
                 var isTooLarge = length > _options.MaxRequestBytes;
                 var keptBytes = isTooLarge ? FrameBuffer.FirstBytes : length;
-                await _replies.ReserveAsync(keptBytes).ConfigureAwait(false);
-                var reading = isTooLarge ? ReadOutlineAsync(length) : Wire.Reader.ReadFrameAsync(length, Wire.Closed);
+                var followsProduce = IsProducing;
+                await _replies.ReserveAsync(keptBytes, followsProduce).ConfigureAwait(false);
+                var reading = isTooLarge
+                    ? ReadOutlineAsync(length)
+                    : Wire.Reader.ReadFrameAsync(length, followsProduce, Wire.Closed);
                 var frame = await reading.ConfigureAwait(false);
                 frame.ArrivedAt = _info.LastRequestAt = arrivedAt;
                 frame.Ticket = ticket;

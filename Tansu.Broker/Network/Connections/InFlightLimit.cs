@@ -6,11 +6,12 @@ namespace Tansu.Broker.Network;
 /// Limits the unanswered requests of one connection and their bytes. The reader waits here at the limit, and unread
 /// requests stay with the client, which is the back-pressure. One thread waits and one releases.
 /// </summary>
-internal sealed class InFlightLimit(int maxRequests, long maxBytes)
+internal sealed class InFlightLimit(long maxBytes)
 {
     private readonly Lock _lock = new();
     private TaskCompletionSource? _waiter;
     private int _requests;
+    private int _maxRequests;
     private long _bytes;
     private long _wantedBytes;
 
@@ -18,11 +19,12 @@ internal sealed class InFlightLimit(int maxRequests, long maxBytes)
     public int Requests => Volatile.Read(ref _requests);
 
     /// <summary>Waits until the limit allows one more request of this length, and counts it.</summary>
-    public ValueTask EnterAsync(int bytes, CancellationToken cancellationToken)
+    public ValueTask EnterAsync(int bytes, int maxRequests, CancellationToken cancellationToken)
     {
         TaskCompletionSource waiter;
         lock (_lock)
         {
+            _maxRequests = maxRequests;
             if (Fits(bytes))
             {
                 Count(bytes);
@@ -54,7 +56,7 @@ internal sealed class InFlightLimit(int maxRequests, long maxBytes)
         }
     }
 
-    private bool Fits(long bytes) => _requests == 0 || (_requests < maxRequests && _bytes + bytes <= maxBytes);
+    private bool Fits(long bytes) => _requests == 0 || (_requests < _maxRequests && _bytes + bytes <= maxBytes);
 
     private void Count(long bytes)
     {

@@ -10,7 +10,7 @@ namespace Tansu.Broker.Network;
 /// </summary>
 internal sealed class ReplyQueue(Wire wire, ConnectionOptions options, ConnectionLog log)
 {
-    private readonly InFlightLimit _inFlight = new(options.MaxInFlightRequests, options.MaxInFlightBytes);
+    private readonly InFlightLimit _inFlight = new(options.MaxInFlightBytes);
     private readonly AnswerOrder _answers = new();
     private readonly List<PendingRequest> _gathered = [];
 
@@ -25,7 +25,8 @@ internal sealed class ReplyQueue(Wire wire, ConnectionOptions options, Connectio
     public bool IsEmpty => _inFlight.Requests == 0;
 
     /// <summary>Waits until there is room for a request of this length, and takes it.</summary>
-    public ValueTask ReserveAsync(int bytes) => _inFlight.EnterAsync(bytes, wire.Closed);
+    public ValueTask ReserveAsync(int bytes, bool followsProduce) => _inFlight.EnterAsync(
+        bytes, followsProduce ? options.MaxInFlightProduces : options.MaxInFlightRequests, wire.Closed);
 
     /// <summary>Waits until every request in the queue has its reply.</summary>
     public ValueTask UntilAllAnsweredAsync() => _answers.UntilAllAnsweredAsync(wire.Closed);

@@ -16,6 +16,9 @@ public sealed class FrameBuffer : IDisposable
     /// </summary>
     public const int FirstBytes = 64 * 1024;
 
+    /// <summary>The objects of a produce request that waits for its commit. 4 KiB.</summary>
+    private const int PendingProduceBytes = 4 * 1024;
+
     private readonly RequestBudget _budget;
     private readonly int _length;
     private readonly int _rank;
@@ -26,14 +29,14 @@ public sealed class FrameBuffer : IDisposable
     private int _filled;
     private bool _isAbandoned;
 
-    private FrameBuffer(RequestBudget budget, int length, int rank)
+    private FrameBuffer(RequestBudget budget, int length, int rank, ByteBudget first, long heldFirstBytes)
     {
         _budget = budget;
         _length = length;
         _rank = rank;
-        _first = FirstOf(budget, length);
-        _heldFirstBytes = Math.Min(length, FirstBytes);
-        _bytes = budget.Arrays.Rent((int)_heldFirstBytes);
+        _first = first;
+        _heldFirstBytes = heldFirstBytes;
+        _bytes = budget.Arrays.Rent(Math.Min(length, FirstBytes));
     }
 
     /// <summary>
@@ -66,20 +69,26 @@ public sealed class FrameBuffer : IDisposable
 
     /// <summary>Waits for memory for the beginning of a request.</summary>
     public static ValueTask<FrameBuffer> RentAsync(RequestBudget budget, int length, CancellationToken cancellationToken) =>
-        RentAsync(budget, length, rank: 0, cancellationToken);
+        RentAsync(budget, length, rank: 0, followsProduce: false, cancellationToken);
 
-    /// <summary>Waits for that memory with a rank among the waiters (<see cref="ByteBudget"/>).</summary>
-    public static async ValueTask<FrameBuffer> RentAsync(RequestBudget budget, int length, int rank, CancellationToken cancellationToken)
+    /// <summary>
+    /// Waits for that memory with a rank among the waiters (<see cref="ByteBudget"/>). A small request that follows an
+    /// unanswered produce request shares the budget of large ones, so that producers leave room for heartbeats.
+    /// </summary>
+    public static async ValueTask<FrameBuffer> RentAsync(
+        RequestBudget budget, int length, int rank, bool followsProduce, CancellationToken cancellationToken)
     {
-        var bytes = Math.Min(length, FirstBytes);
-        await FirstOf(budget, length).HoldAsync(bytes, rank, cancellationToken).ConfigureAwait(false);
+        var (first, bytes) = length > FirstBytes ? (budget.Beginnings, FirstBytes)
+            : followsProduce ? (budget.Large, length + PendingProduceBytes)
+            : (budget.Small, length);
+        await first.HoldAsync(bytes, rank, cancellationToken).ConfigureAwait(false);
         try
         {
-            return new FrameBuffer(budget, length, rank);
+            return new FrameBuffer(budget, length, rank, first, bytes);
         }
         catch
         {
-            FirstOf(budget, length).Release(bytes);
+            first.Release(bytes);
             throw;
         }
     }
@@ -140,8 +149,6 @@ public sealed class FrameBuffer : IDisposable
             _heldLargeBytes = 0;
         }
     }
-
-    private static ByteBudget FirstOf(RequestBudget budget, int length) => length <= FirstBytes ? budget.Small : budget.Beginnings;
 
     private void ReleaseFirst()
     {

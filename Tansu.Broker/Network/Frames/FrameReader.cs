@@ -144,13 +144,13 @@ internal sealed class FrameReader : IDisposable
     /// <exception cref="EndOfStreamException">
     /// The client closed the connection before the request was complete.
     /// </exception>
-    public async ValueTask<FrameBuffer> ReadFrameAsync(int length, CancellationToken cancellationToken)
+    public async ValueTask<FrameBuffer> ReadFrameAsync(int length, bool followsProduce, CancellationToken cancellationToken)
     {
         _isLarge = length > LargeBufferBytes / 2;
 
         // A client that has completed a request of about this length will probably do so again.
         var rank = _longestCompleted >= length / 2 ? 1 : 0;
-        var renting = FrameBuffer.RentAsync(_budget(), length, rank, cancellationToken);
+        var renting = FrameBuffer.RentAsync(_budget(), length, rank, followsProduce, cancellationToken);
         ExpectMemory(renting.IsCompleted);
         var frame = await renting.ConfigureAwait(false);
         _begun = frame;

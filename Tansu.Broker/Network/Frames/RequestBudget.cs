@@ -33,7 +33,7 @@ public sealed class RequestBudget
     /// <summary>The budget of the first bytes of larger requests.</summary>
     public ByteBudget Beginnings { get; }
 
-    /// <summary>The budget of larger requests.</summary>
+    /// <summary>The budget of larger requests, and of those that follow an unanswered produce request.</summary>
     public ByteBudget Large { get; }
 
     /// <summary>Whether a request waits for memory that other requests hold.</summary>

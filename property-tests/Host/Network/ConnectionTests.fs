@@ -300,7 +300,7 @@ let private frames =
         <| fun () ->
             task {
                 let toy = manualToy ()
-                use server = new Server(toy, NetworkOptions(MaxInFlightRequests = 1))
+                use server = new Server(toy, NetworkOptions(MaxInFlightProduces = 1))
                 let clients = List.init 80 (fun _ -> new Client(server))
                 let requests = [ for id in 1..3 -> frame id 6000 ]
 
@@ -484,7 +484,7 @@ let private failures =
                 use client = new Client(server)
                 do! client.Send(Array.concat [ frame 1 10; frame 2 10 ])
                 let! (first: ToyRequest) = toy.Next()
-                do! eventually "both have come" (fun () -> server.HeldBytes = 20L)
+                do! eventually "both have come" (fun () -> server.HeldBytes >= 20L)
                 first.Fail(KafkaFormatException "nonsense")
                 do! client.ExpectClosed()
                 do! eventually "all memory is given back" (fun () -> server.HeldBytes = 0L)

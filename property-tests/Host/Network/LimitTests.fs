@@ -35,10 +35,12 @@ let private mostAtOnce (limits: NetworkOptions) (length: int) (expected: int) =
 
         use server = new Server(toy, limits)
         use client = new Client(server)
-        let total = expected * 10
+        // The upper half of a toy's id is its API key, which is that of Produce below 65,536.
+        let rounds = min 10 (65_535 / expected)
+        let total = expected * rounds
         let sending = client.Send(Array.concat [ for id in 1..total -> frame id length ])
 
-        for _ in 1..10 do
+        for _ in 1..rounds do
             let batch = ResizeArray<ToyRequest>()
 
             for _ in 1..expected do
@@ -103,7 +105,31 @@ let private memoryOfSmallRequests =
 let private backPressure =
     testList "back-pressure" [
         testCaseTask "a connection has a limit on unanswered requests"
-        <| fun () -> task { do! mostAtOnce (NetworkOptions(MaxInFlightRequests = 4)) 50 4 }
+        <| fun () -> task { do! mostAtOnce (NetworkOptions(MaxInFlightProduces = 4)) 50 4 }
+
+        testCaseTask "8,192 small produce requests of one connection are in flight together"
+        <| fun () -> task { do! mostAtOnce (NetworkOptions(MaxSmallRequestBytes = 1000L)) 50 8192 }
+
+        testCaseTask "pipelined produce requests share the memory of large requests"
+        <| fun () ->
+            task {
+                let toy = manualToy ()
+
+                let limits =
+                    NetworkOptions(MaxLargeRequestBytes = 100_000L, SilenceTimeout = patience)
+
+                use server = new Server(toy, limits)
+                use client = new Client(server)
+                let sending = client.Send(Array.concat [ for id in 1..4 -> frame id 40_000 ])
+                do! eventually "the last one waits" (fun () -> server.Listener.Budget.Large.HasWaiters)
+                Expect.equal (toy.StartedCount, server.Listener.Budget.Small.HeldBytes) (3, 40_000L) "started, small"
+
+                for _ in 1..4 do
+                    let! (request: ToyRequest) = toy.Next()
+                    request.Echo()
+
+                do! sending
+            }
 
         testCaseTask "a connection has a limit on unanswered bytes"
         <| fun () -> task { do! mostAtOnce (NetworkOptions(MaxInFlightBytes = 1000L)) 400 2 }
@@ -120,8 +146,9 @@ let private backPressure =
                 use two = new Client(server)
                 do! one.Send(frame 1 600)
                 let! (first: ToyRequest) = toy.Next()
+                use three = new Client(server)
                 do! two.Send(frame 2 600)
-                do! one.Send(frame 3 600)
+                do! three.Send(frame 3 600)
                 Expect.equal server.HeldBytes 600L "held"
                 first.Echo()
                 let! (second: ToyRequest) = toy.Next()

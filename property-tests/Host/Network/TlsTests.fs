@@ -623,7 +623,7 @@ let private failures =
                 let file = files.Write("server.pem", certificate.Pem + certificate.KeyPem)
                 use tls = load { none with Certificate = file } silent TimeProvider.System
                 let toy = manualToy ()
-                use server = new Server(toy, NetworkOptions(Tls = tls, MaxInFlightRequests = 1))
+                use server = new Server(toy, NetworkOptions(Tls = tls, MaxInFlightProduces = 1))
 
                 for protocol in [ SslProtocols.Tls12; SslProtocols.Tls13 ] do
                     use! stream = connect server "localhost" protocol None
