@@ -15,6 +15,12 @@ internal static class Cures
 
     public const string OpenNetwork = OnePartition + "Allow it to open more connections to this broker" + OrNoIdempotence;
 
+    public const string MorePartitions = "Spread its records over at least six partitions" + OrNoIdempotence;
+
+    public const string SendWithoutWaiting =
+        "Call flush() or wait once for many records. If the application cannot, as with Celery, send from more "
+        + "threads or processes";
+
     /// <summary>Java takes a whole batch per partition out of 32 MB, and blocks when they are used up.</summary>
     private const string MoreMemory = ". Above 15 partitions, also raise buffer.memory to 2 MB per partition";
 

@@ -51,7 +51,7 @@ internal sealed class AliasGrants(TimeProvider clock)
             }
             else
             {
-                _producers[key] = producer = new Producer(key, new AliasLimit(clock));
+                _producers[key] = producer = new Producer(key, new ProducerTopics(clock));
             }
 
             producer.Connections++;
@@ -73,19 +73,30 @@ internal sealed class AliasGrants(TimeProvider clock)
         }
     }
 
+    /// <summary>The aliases that a producer may have, so that all producers can have as many.</summary>
+    public int ShareOf(Producer producer, ConnectionInfo connection)
+    {
+        lock (_lock)
+        {
+            var connections = connection.SpareConnections() + _producers.Values.Sum(static one => one.Connections);
+            var share = (connections / Math.Max(1, _producers.Count)) - 1;
+            return Math.Max(share, _granted.Contains(producer) ? producer.Aliases : 1);
+        }
+    }
+
     /// <summary>Grants aliases, if the broker has room for their connections and for those that it expects.</summary>
     public bool TryGrant(Producer producer, ConnectionInfo connection, int count)
     {
         lock (_lock)
         {
-            producer.VainAnswers = 0;
-            if (!producer.IsUnable && !_granted.Contains(producer))
+            if (!producer.IsUnable && (count > producer.Aliases || !_granted.Contains(producer)))
             {
                 producer.Aliases = count;
-                var expected = _granted.Append(producer).Sum(static one => one.ExpectedConnections);
-                if (expected <= connection.SpareConnections())
+                producer.VainAnswers = 0;
+                _granted.Add(producer);
+                if (count > 0 && _granted.Sum(static one => one.ExpectedConnections) > connection.SpareConnections())
                 {
-                    _granted.Add(producer);
+                    _granted.Remove(producer);
                 }
             }
 
@@ -102,15 +113,6 @@ internal sealed class AliasGrants(TimeProvider clock)
         }
     }
 
-    /// <summary>Takes all aliases back from a producer.</summary>
-    public void Revoke(Producer producer)
-    {
-        lock (_lock)
-        {
-            _granted.Remove(producer);
-        }
-    }
-
     /// <summary>
     /// Decides whether a Metadata response has aliases. A producer that asks again and again without a new connection
     /// cannot reach them, and gets the real nodes back.
@@ -120,7 +122,8 @@ internal sealed class AliasGrants(TimeProvider clock)
         lock (_lock)
         {
             var pause = producer.VainAnswers == 0 ? TimeSpan.MaxValue : clock.GetElapsedTime(producer.ToldAt);
-            if (_granted.Contains(producer) && !producer.HasConnectedAgain && pause >= LeastRepeat)
+            var mustConnect = producer is { Aliases: > 0, HasConnectedAgain: false };
+            if (_granted.Contains(producer) && mustConnect && pause >= LeastRepeat)
             {
                 producer.VainAnswers = pause > MostRepeat ? 1 : producer.VainAnswers + 1;
                 producer.ToldAt = clock.GetTimestamp();
@@ -132,11 +135,11 @@ internal sealed class AliasGrants(TimeProvider clock)
     }
 
     /// <summary>An idempotent producer with librdkafka.</summary>
-    internal sealed class Producer((string Principal, long Id) key, AliasLimit limit)
+    internal sealed class Producer((string Principal, long Id) key, ProducerTopics topics)
     {
         public (string Principal, long Id) Key => key;
 
-        public AliasLimit Limit => limit;
+        public ProducerTopics Topics => topics;
 
         /// <summary>The number of open connections that have carried the producer's batches.</summary>
         public int Connections { get; set; }

@@ -22,9 +22,6 @@ internal readonly record struct NodeAliases(int Count, bool NeedsOwnHosts)
 
     private const int LeastLetters = 3;
 
-    /// <summary>The number of further aliases that are listed, but lead no partition.</summary>
-    public int Spare { get; init; }
-
     /// <summary>Chooses the aliases that a client can use.</summary>
     /// <param name="library">The client's library.</param>
     /// <param name="nodes">The nodes that the client is told.</param>
@@ -43,23 +40,18 @@ internal readonly record struct NodeAliases(int Count, bool NeedsOwnHosts)
         };
     }
 
-    /// <summary>The id of the alias that leads a partition in place of this node.</summary>
-    public int LeaderOf(int nodeId, string topic, int partition) => IdOf(nodeId, NumberOf(topic, partition));
-
-    /// <summary>The number of a partition's alias. The topic's name counts, so that small topics spread too.</summary>
-    public int NumberOf(string topic, int partition) =>
-        (int)((Placement.hashOf(topic) + (ulong)partition) % (ulong)Count);
+    /// <summary>The id of a node's alias. Number 0 is the node itself.</summary>
+    public static int IdOf(int nodeId, int number) =>
+        number == 0 ? nodeId : FirstId + (nodeId * IdsOfNode) + number - 1;
 
     /// <summary>Lists the aliases of a node.</summary>
     public IEnumerable<(int Id, string Host)> Of(Node node)
     {
-        for (var number = 0; number < Count + Spare; number++)
+        for (var number = 1; number <= Count; number++)
         {
-            yield return (IdOf(node.Id, number), NeedsOwnHosts ? Spell(node.Host, number + 1) : node.Host);
+            yield return (IdOf(node.Id, number), NeedsOwnHosts ? Spell(node.Host, number) : node.Host);
         }
     }
-
-    private static int IdOf(int nodeId, int number) => FirstId + (nodeId * IdsOfNode) + number;
 
     private static int LettersOf(string host) => IPAddress.TryParse(host, out _) ? 0 : host.Count(char.IsAsciiLetter);
 

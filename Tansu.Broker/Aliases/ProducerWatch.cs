@@ -9,8 +9,8 @@ using Tansu.Engine.Nodes;
 namespace Tansu.Broker.Aliases;
 
 /// <summary>
-/// Watches the Produce requests of one connection. A producer that its window holds up is sent to aliases if it gains
-/// from them, and loses them if its threads spin. Otherwise the log gets advice. Safe to use from any thread.
+/// Watches the Produce requests of one connection. An idempotent librdkafka producer with too many or too few busy
+/// partitions on it gets a <see cref="ProducerLayout"/>. Otherwise the log gets advice. Safe to use from any thread.
 /// </summary>
 internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo connection)
 {
@@ -27,12 +27,14 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
     private readonly ProduceWindow _window = new(connection.TimeProvider);
     private readonly SpinMeter _spin = new(connection.TimeProvider);
 
-    /// <summary>The first partitions of this period, each with the number of its topic's partitions.</summary>
-    private readonly Dictionary<(string Topic, int Partition), int> _partitions = [];
+    /// <summary>The first partitions of this period.</summary>
+    private readonly HashSet<(string Topic, int Partition)> _partitions = [];
     private AliasGrants.Producer? _producer;
     private Redirection? _redirection;
     private ClientFamily? _family;
     private bool _isClosed;
+    private bool _takesTurns;
+    private Topic? _lastTopic;
 
     /// <summary>The largest batch of the request that is being judged.</summary>
     private int _batchBytes;
@@ -60,9 +62,15 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
 
             Identify(header.ProducerId);
             _spin.Note(topic.Id, partition, header);
+            if (!ReferenceEquals(topic, _lastTopic))
+            {
+                _producer?.Topics.Note(topic.Name, topic.PartitionCount);
+                _lastTopic = topic;
+            }
+
             if (_partitions.Count < Pace.CrowdedPartitions)
             {
-                _partitions[(topic.Name, partition)] = topic.PartitionCount;
+                _partitions.Add((topic.Name, partition));
             }
 
             return _redirection?.Refuses(topic.Id, partition, header) ?? false;
@@ -90,39 +98,33 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         }
     }
 
-    /// <inheritdoc cref="ProduceWindow.Leave"/>
-    public void Leave(long request)
+    /// <summary>Counts a request whose response is ready. True if the response should wait for an instant.</summary>
+    public bool Leave(long request)
     {
         lock (_lock)
         {
             _window.Leave(request);
             _spin.Leave(request);
+            return _takesTurns && Pace.breaksRhythm(request);
         }
     }
 
-    /// <summary>The aliases for a Metadata response on this connection.</summary>
-    public NodeAliases Tell(RequestContext context, LiveNodes nodes)
+    /// <summary>The layout for a Metadata response on this connection; null for the usual leaders.</summary>
+    public ProducerLayout? Tell(RequestContext context, LiveNodes nodes)
     {
         lock (_lock)
         {
-            if (_producer is null || watches.Usable(context, _library, nodes) is not { Count: > 0 } usable)
+            // Aliases may come from another broker. The producer would drop them after a response without them.
+            if (_producer is not { } producer || watches.MostAliases == 0 || !watches.Grants.HasAliases(producer))
             {
-                return default;
+                return null;
             }
 
-            var aliases = _producer.Limit.Apply(usable);
-            if (aliases.Count == 0)
-            {
-                return aliases;
-            }
-
-            // Another broker has told the aliases. The producer would drop them after a response without them.
-            if (_producer.UsesAliases)
-            {
-                watches.Grants.TryGrant(_producer, connection, aliases.Count);
-            }
-
-            return watches.Grants.TryTell(_producer) ? aliases : default;
+            var layout = LayOut(context, producer, nodes);
+            return watches.Grants.TryGrant(producer, connection, layout.Aliases.Count)
+                && watches.Grants.TryTell(producer)
+                ? layout
+                : null;
         }
     }
 
@@ -156,6 +158,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         {
             watches.Grants.Leave(_producer);
             _producer = null;
+            _lastTopic = null;
             _lowering = 0;
         }
     }
@@ -166,29 +169,22 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         _redirection = _redirection is { TakesTopics: true } ? _redirection : null;
         _redirection?.TakesTopics = false;
         var sample = new BatchSample(_batches, _records, _partitions.Count, _sizes.Least, _sizes.Most);
-        var takesTurns = _window.HeldPeriods > 0 && hasLoneBatches && sample.Partitions > Pace.Window;
-        _spin.EndPeriod(_window.Length, hasQueue: takesTurns);
-        foreach (var ((topic, _), partitionCount) in _partitions)
-        {
-            _producer?.Limit.NoteTopic(topic, partitionCount);
-        }
-
+        _takesTurns = _window.HeldPeriods > 0 && hasLoneBatches && sample.Partitions > Pace.Window;
+        _spin.EndPeriod(_window.Length, hasQueue: _takesTurns);
         if (!connection.WasHeldBackLately && watches.IsStoreSlow())
         {
-            Help(context, sample, takesTurns);
+            Help(context, sample);
         }
 
         (_sizes, _batches, _records) = ((int.MaxValue, 0), 0, 0);
         _partitions.Clear();
     }
 
-    private void Help(RequestContext context, BatchSample sample, bool takesTurns)
+    private void Help(RequestContext context, BatchSample sample)
     {
-        if (takesTurns && _producer is not null)
+        if (_takesTurns && _producer is not null)
         {
-            // The move to aliases delays some records, which pays only if partitions must take turns in the window.
-            var mayMove = Pace.gainsFromAliases(sample) && _producer.Limit.TryLift();
-            if (mayMove && Spread(context, _producer) is { } cure && _window.HeldFor >= AdviceAfter)
+            if (Spread(context, _producer, sample) is { } cure && _window.HeldFor >= AdviceAfter)
             {
                 AdviseOnWindow(context, cure);
             }
@@ -196,29 +192,38 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
             return;
         }
 
-        if (_spin.SpinningPeriods >= SpinningPeriods && _producer is not null && TryTakeBack(context, _producer))
+        if (_spin.SpinningPeriods > 0 && _producer is not null && watches.MostAliases > 0 && Gather(context, _producer))
         {
             return;
         }
 
-        if (_window.WaitingFor >= AdviceAfter && _family is { } family && AreFull(sample, family))
-        {
-            AdviseOnWindow(context, Cures.LargerBatches(family));
-        }
-        else if (_spin.SpinningPeriods >= SpinningPeriods && _spin.SpinningFor >= AdviceAfter && Pace.areSmall(sample))
+        var isWaiting = _window.WaitingFor >= AdviceAfter && _family != ClientFamily.Tansu;
+        if (isWaiting && _window.Depth == 1 && Pace.areSingle(sample))
         {
             watches.Advice.Give(
                 context,
                 "producer",
-                "is wasting CPU, because librdkafka busy-waits while five records of a partition are in flight.",
-                Cures.LongerLinger(Pace.lingerMs(_window.Latency)));
+                "waits for each record before it sends the next, so each record takes a whole commit.",
+                Cures.SendWithoutWaiting);
+        }
+        else if (isWaiting && _family is { } family && AreFull(sample, family))
+        {
+            AdviseOnWindow(context, Cures.LargerBatches(family));
+        }
+        else if (_spin.SpinningPeriods >= SpinningPeriods && _spin.SpinningFor >= AdviceAfter)
+        {
+            // The broker cannot see linger.ms, during which the thread sleeps.
+            watches.Advice.Give(
+                context,
+                "producer",
+                "may be wasting CPU, because librdkafka busy-waits while five records of a partition are in flight.",
+                Pace.areSmall(sample) ? Cures.LongerLinger(Pace.lingerMs(_window.Latency)) : Cures.MorePartitions);
         }
     }
 
     /// <summary>An application may itself wait after each send, so a small window needs stronger evidence.</summary>
     private bool AreFull(BatchSample sample, ClientFamily family) => family switch
     {
-        ClientFamily.Tansu => false,
         _ when _window.HeldPeriods > 0 || ClientFamilies.HasWindowOfOne(family) => Pace.areFull(sample),
 
         // A steady load gives librdkafka batches of one size, far below its default batch.size.
@@ -232,49 +237,73 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         watches.Advice.Give(context, "producer", $"is limited by max.in.flight ({requests}).", cure);
     }
 
-    /// <summary>Moves a spinning producer to fewer aliases. False if it has none to lose.</summary>
-    private bool TryTakeBack(RequestContext context, AliasGrants.Producer producer)
+    private ProducerLayout LayOut(RequestContext context, AliasGrants.Producer producer, LiveNodes nodes)
     {
-        if (!watches.Grants.HasAliases(producer))
+        var usable = watches.Usable(context, _library, nodes);
+        usable = usable with { Count = Math.Min(usable.Count, watches.Grants.ShareOf(producer, connection)) };
+        return producer.Topics.LayOut(usable, nodes, producer.Key.Id);
+    }
+
+    /// <summary>Moves a spinning producer to fewer connections. False if it has none to lose.</summary>
+    private bool Gather(RequestContext context, AliasGrants.Producer producer)
+    {
+        var layout = LayOut(context, producer, watches.NodesFor(context));
+        if (layout.Connections < layout.Nodes.Length && _spin.SpinningPeriods % RedirectionPeriods == 1)
+        {
+            // Another broker may answer Metadata with the usual leaders, so the redirection is repeated.
+            var isNew = !watches.Grants.HasAliases(producer);
+            if (watches.Grants.TryGrant(producer, connection, layout.Aliases.Count) && (isNew || !SharesConnection(layout)))
+            {
+                _redirection ??= new Redirection();
+                return true;
+            }
+        }
+
+        if (_spin.SpinningPeriods < SpinningPeriods || !watches.Grants.HasAliases(producer))
         {
             return false;
         }
 
-        var usable = watches.Usable(context, _library);
-        var lowering = producer.Limit.Lower(usable, watches.LeaderCount(context));
-        var left = producer.Limit.Apply(usable);
-        if (left.Count == 0)
-        {
-            watches.Grants.Revoke(producer);
-        }
-
         // Each spinning connection redirects once, since the producer asks only for the topics that are refused.
+        var lowering = producer.Topics.Lower(layout.Connections);
         if (lowering != _lowering && _redirection is null)
         {
             _lowering = lowering;
             _redirection = new Redirection();
         }
 
-        return left.Count + left.Spare > 0;
+        return layout.Connections > 1;
     }
 
-    /// <summary>Sends a producer to aliases.</summary>
-    /// <returns>The cure for a producer that cannot be sent, and whose partitions wait long for their turn.</returns>
-    private string? Spread(RequestContext context, AliasGrants.Producer producer)
+    /// <summary>Whether the partitions of this period share one connection in a layout.</summary>
+    private bool SharesConnection(ProducerLayout layout) =>
+        !_partitions.DistinctBy(one => layout.ConnectionOf(one.Topic, one.Partition)).Skip(1).Any();
+
+    /// <summary>Moves a producer whose partitions take turns to more connections.</summary>
+    /// <returns>The cure for a producer that cannot be moved, and whose partitions wait long for their turn.</returns>
+    private string? Spread(RequestContext context, AliasGrants.Producer producer, BatchSample sample)
     {
-        var aliases = watches.Usable(context, _library);
-        var wouldSpread = aliases.Count > 0
-            && _partitions.Keys.DistinctBy(one => aliases.NumberOf(one.Topic, one.Partition)).Skip(1).Any();
-        if (wouldSpread && watches.Grants.TryGrant(producer, connection, aliases.Count))
+        // The move delays some records, which pays only if the partitions would get more connections.
+        var nodes = watches.NodesFor(context);
+        if (!Pace.gainsFromAliases(sample, producer.Topics.Partitions / nodes.Candidates.Length)
+            || !producer.Topics.TryLift())
+        {
+            return null;
+        }
+
+        var layout = LayOut(context, producer, nodes);
+        var wouldSpread = watches.MostAliases > 0 && !SharesConnection(layout);
+        if (wouldSpread && watches.Grants.TryGrant(producer, connection, layout.Aliases.Count))
         {
             _redirection ??= _window.HeldPeriods % RedirectionPeriods == 1 ? new Redirection() : null;
             return null;
         }
 
+        var usable = watches.Usable(context, _library, nodes);
         return _partitions.Count < Pace.CrowdedPartitions ? null
-            : producer.IsUnable ? (aliases.NeedsOwnHosts ? Cures.NewerLibrary : Cures.OpenNetwork)
+            : producer.IsUnable ? (usable.NeedsOwnHosts ? Cures.NewerLibrary : Cures.OpenNetwork)
             : wouldSpread ? Cures.MoreConnections
-            : aliases.Count < watches.Usable(context, ClientLibrary.Librdkafka).Count ? Cures.NewerLibrary
+            : usable.Count < watches.Usable(context, ClientLibrary.Librdkafka, nodes).Count ? Cures.NewerLibrary
             : Cures.MoreAliases;
     }
 }

@@ -65,17 +65,16 @@ internal sealed class ProducerWatches(
         return connection.MetadataPause ?? Task.CompletedTask;
     }
 
-    /// <summary>The aliases for a Metadata response. A connection that has never produced gets none.</summary>
-    public NodeAliases AliasesFor(RequestContext context, LiveNodes nodes) =>
-        _watches.TryGetValue(context.Connection, out var watch) ? watch.Tell(context, nodes) : default;
+    /// <summary>The layout for a Metadata response; null for the usual leaders.</summary>
+    public ProducerLayout? LayoutFor(RequestContext context, LiveNodes nodes) =>
+        _watches.TryGetValue(context.Connection, out var watch) ? watch.Tell(context, nodes) : null;
 
-    /// <summary>The number of nodes that lead partitions for the client of a request.</summary>
-    public int LeaderCount(RequestContext context) => nodesFor(context).Candidates.Length;
+    /// <summary>The nodes that the client of a request is told.</summary>
+    public LiveNodes NodesFor(RequestContext context) => nodesFor(context);
 
     /// <summary>The aliases that the client of a request could use.</summary>
-    public NodeAliases Usable(RequestContext context, ClientLibrary library, LiveNodes? nodes = null)
+    public NodeAliases Usable(RequestContext context, ClientLibrary library, LiveNodes nodes)
     {
-        nodes ??= nodesFor(context);
         var connection = context.Connection;
 
         // A balancer may end TLS unseen. Only a socket at an advertised address shows that there is no balancer.

@@ -213,7 +213,7 @@ internal sealed class ProduceHandler(
         ProducePlan plan,
         TaskCompletionSource? submitted)
     {
-        var isKnown = false;
+        var (isKnown, breaksRhythm) = (false, false);
         var number = plan.Watch?.Enter(context) ?? 0;
         try
         {
@@ -223,12 +223,17 @@ internal sealed class ProduceHandler(
         }
         finally
         {
-            plan.Watch?.Leave(number);
+            breaksRhythm = plan.Watch?.Leave(number) ?? false;
             if (!isKnown)
             {
                 // The outcome is unknown, so the store may still read the batches in this request's frame.
                 context.AbandonFrame();
             }
+        }
+
+        if (breaksRhythm)
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(1), recordAccess.TimeProvider);
         }
 
         return Answer(context, request, plan.Response);

@@ -38,7 +38,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
 
         await topicAccess.RenewCatalogAsync();
         var nodes = clusterAccess.NodesFor(context);
-        var aliases = watches.AliasesFor(context, nodes);
+        var layout = watches.LayoutFor(context, nodes);
 
         // librdkafka forgets a partition's new leader for up to a second if the same answer drops the old one.
         var listed = request.Topics is [_, ..] ? nodes.All.Concat(nodes.JustLeft) : nodes.All;
@@ -46,7 +46,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         {
             ClusterId = clusterAccess.ClusterId,
             ControllerId = nodes.Controller.Id,
-            Brokers = [.. listed.SelectMany(node => Describe(node, nodes, aliases))],
+            Brokers = [.. listed.SelectMany(node => Describe(node, nodes, layout?.Aliases ?? default))],
             ClusterAuthorizedOperations = request.IncludeClusterAuthorizedOperations
                 ? topicAccess.AllowedOperations(context, ResourceType.Cluster, name: null)
                 : AuthorizedOperations.NotAsked,
@@ -54,7 +54,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         var wantsAll = request.Topics is null || (context.Version < FirstVersionWithNone && request.Topics.Length == 0);
         var named = wantsAll ? [] : await FindNamedAsync(context, request);
         var topics = wantsAll ? topicAccess.Topics(context, Operation.Describe) : named.Select(static one => one.Topic).OfType<Topic>();
-        var shown = topics.Select(topic => Show(context, request, topic, aliases));
+        var shown = topics.Select(topic => Show(context, request, topic, layout));
         if (IsLarge(shown, context.Version, PartitionLeaders.MostForZones(nodes)))
         {
             var written = _shared.Use(wantsAll ? shown : shown.Distinct(), nodes, context.Version);
@@ -68,7 +68,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         var leaders = new PartitionLeaders(topicAccess, nodes);
         response.Topics = wantsAll
             ? [.. shown.Select(topic => topic.Describe(leaders))]
-            : Array.ConvertAll(named, one => one.Failure ?? Show(context, request, one.Topic!, aliases).Describe(leaders));
+            : Array.ConvertAll(named, one => one.Failure ?? Show(context, request, one.Topic!, layout).Describe(leaders));
         return response;
     }
 
@@ -212,10 +212,10 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         return new MetadataResponse.MetadataResponseTopic { ErrorCode = error, Name = name };
     }
 
-    private ShownTopic Show(RequestContext context, MetadataRequest request, Topic topic, NodeAliases aliases) => new(
+    private ShownTopic Show(RequestContext context, MetadataRequest request, Topic topic, ProducerLayout? layout) => new(
         topic,
         request.IncludeTopicAuthorizedOperations ? topicAccess.AllowedOperations(context, ResourceType.Topic, topic.Name) : AuthorizedOperations.NotAsked)
     {
-        Aliases = aliases,
+        Layout = layout,
     };
 }

@@ -18,8 +18,8 @@ internal readonly record struct ShownTopic(Topic Topic, int Operations)
     /// <summary>A replica is listed twice, since it is also in sync.</summary>
     private const int ReplicaBytes = 2 * sizeof(int);
 
-    /// <summary>The aliases that lead the partitions for this client.</summary>
-    public NodeAliases Aliases { get; init; }
+    /// <summary>The leaders for this client; null for the usual ones.</summary>
+    public ProducerLayout? Layout { get; init; }
 
     /// <summary>The most bytes that the topic has in a reply.</summary>
     /// <param name="version">The version of the reply.</param>
@@ -38,9 +38,9 @@ internal readonly record struct ShownTopic(Topic Topic, int Operations)
         for (var index = 0; index < partitions.Length; index++)
         {
             var replicas = leaders.ReplicasOf(Topic, index);
-            if (Aliases.Count > 0)
+            if (Layout is not null)
             {
-                replicas = [Aliases.LeaderOf(replicas[0], Topic.Name, index), .. replicas.AsSpan(1)];
+                replicas = [Layout.LeaderOf(replicas[0], Topic.Name, index), .. replicas.AsSpan(1)];
             }
 
             partitions[index] = new MetadataResponse.MetadataResponsePartition
@@ -64,7 +64,7 @@ internal readonly record struct ShownTopic(Topic Topic, int Operations)
     }
 
     public bool Equals(ShownTopic other) =>
-        ReferenceEquals(Topic, other.Topic) && Operations == other.Operations && Aliases == other.Aliases;
+        ReferenceEquals(Topic, other.Topic) && Operations == other.Operations && Layout == other.Layout;
 
     public override int GetHashCode() => RuntimeHelpers.GetHashCode(Topic);
 }

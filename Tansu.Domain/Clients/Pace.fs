@@ -16,6 +16,10 @@ type BatchSample = {
     MostBytes: int
 }
 
+/// The consecutive groups that a topic's partitions join in turn.
+[<Struct>]
+type TopicGroups = { First: int; Count: int }
+
 /// Decides whether aliases or settings would help a client.
 [<RequireQualifiedAccess>]
 module Pace =
@@ -27,9 +31,9 @@ module Pace =
     [<Literal>]
     let CrowdedPartitions = 15
 
-    /// More busy partitions than the window keep a request queued in librdkafka, whose thread then sleeps.
+    /// A busy partition beyond the window keeps a request queued in librdkafka, whose thread then sleeps.
     [<Literal>]
-    let private PartitionsOfAlias = 7
+    let private PartitionsOfConnection = 6
 
     [<Literal>]
     let private DefaultBatchBytes = 16384
@@ -52,19 +56,50 @@ module Pace =
         && sample.MostBytes <= DefaultBatchBytes + 1024
         && sample.Records > int64 sample.Batches
 
-    /// Whether partitions that take turns in a full window gain from aliases. A few busy partitions lose little by
-    /// taking turns, and each would spin a thread of librdkafka on a connection of its own.
-    let gainsFromAliases (sample: BatchSample) =
+    /// Divides topics with these partition counts into groups of at least six partitions, each for one connection.
+    /// Only small topics share a group, so an idle topic thins out no group of a larger one.
+    let groupsOf (partitionCounts: int[]) =
+        let small =
+            partitionCounts |> Array.filter (fun count -> count < PartitionsOfConnection)
+
+        let mutable unplaced = Array.sum small
+        let mutable groups = 0
+        let mutable shared = -1
+        let mutable sharers = 0
+
+        let topics = Array.zeroCreate<TopicGroups> partitionCounts.Length
+
+        for index in 0 .. topics.Length - 1 do
+            let count = partitionCounts[index]
+
+            if count >= PartitionsOfConnection then
+                topics[index] <- { First = groups; Count = count / PartitionsOfConnection }
+                groups <- groups + count / PartitionsOfConnection
+            else
+                if shared < 0 || min sharers unplaced >= PartitionsOfConnection then
+                    shared <- groups
+                    groups <- groups + 1
+                    sharers <- 0
+
+                topics[index] <- { First = shared; Count = 1 }
+                sharers <- sharers + count
+                unplaced <- unplaced - count
+
+        struct (topics, groups)
+
+    /// Whether partitions that take turns in a full window gain from more connections. A few busy partitions of large
+    /// topics lose little by taking turns, and each would spin a thread of librdkafka on a connection of its own.
+    let gainsFromAliases (sample: BatchSample) (partitionsOfNode: int64) =
         sample.Partitions >= CrowdedPartitions
+        || 2L * int64 sample.Partitions >= partitionsOfNode
         || sample.Records <= 2L * int64 sample.Batches
 
-    /// The aliases of a node that a spinning producer keeps: few enough that its partitions fill each window.
-    let fewerAliases (aliases: int) (partitionsOfNode: int) =
-        match min (aliases / 2) (partitionsOfNode / PartitionsOfAlias) with
-        | 1 -> 0
-        | fewer -> fewer
+    /// Whether to delay the response to this request for an instant. Each turn of librdkafka's loop moves on by one
+    /// partition, so responses that always arrive together can make it serve the same five partitions again.
+    let breaksRhythm (request: int64) =
+        (uint64 request * uint64 request * 0x9E3779B97F4A7C15UL) >>> 61 = 0UL
 
-    /// The time for which a producer keeps fewer aliases. Each relapse doubles it, since a move delays records.
+    /// The time for which a producer keeps fewer connections. Each relapse doubles it, since a move delays records.
     let probation (relapses: int) =
         TimeSpan.FromMinutes(float (5 <<< min relapses 6))
 
@@ -74,6 +109,9 @@ module Pace =
     /// Whether a client spends a period waiting for responses, and sends only when it gets one.
     let isWaiting (requests: int) (prompt: int) (busy: TimeSpan) (period: TimeSpan) =
         4 * prompt >= 3 * requests && 4L * busy.Ticks >= 3L * period.Ticks
+
+    /// Whether a client sends each record alone.
+    let areSingle (sample: BatchSample) = sample.Records = int64 sample.Batches
 
     /// Whether a thread of librdkafka has spun for a notable part of a period.
     let isSpinning (spun: TimeSpan) (period: TimeSpan) = 7L * spun.Ticks >= period.Ticks

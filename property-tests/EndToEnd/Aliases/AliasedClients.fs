@@ -18,6 +18,9 @@ open Tansu.PropertyTests.Waiting
 
 let private partitions = 128
 
+/// Each connection gets six of the partitions.
+let private connections = partitions / 6
+
 let private slow = [ "--default-partitions"; string partitions; "--commit-interval"; "80ms" ]
 
 /// Producer that writes the numbers from 0 on to each partition of the topic "t".
@@ -101,7 +104,11 @@ let private transactions =
         using (new Counter(brokers[0], ProducerConfig(TransactionalId = "wide"))) (fun counter ->
             counter.Producer.InitTransactions patience
             counter.Producer.BeginTransaction()
-            counter.WriteUntil("a connection to each alias", fun () -> brokers[0].Metric "tansu_connections" > 32.0)
+
+            let areOpen () =
+                brokers[0].Metric "tansu_connections" >= float connections
+
+            counter.WriteUntil("a connection to each alias", areOpen)
             counter.Producer.CommitTransaction patience
             Expect.equal (brokers[0].Metric "tansu_aliased_producers") 1.0 "producers"
             use admin = Clients.adminOf brokers[0].Process.Bootstrap
@@ -119,7 +126,9 @@ let private zones =
 
         let leaders () =
             set [
-                for partition in counter.Told().Topics[0].Partitions -> partition.Leader / 1000
+                for partition in counter.Told().Topics[0].Partitions do
+                    if partition.Leader > 1000 then
+                        partition.Leader / 1000
             ]
 
         counter.WriteUntil("aliases of nodes 2 and 3 lead", fun () -> leaders () = set [ 1002; 1003 ])
@@ -160,7 +169,7 @@ let private reconnecting =
         let told (caller: Caller) frames =
             caller.Ask<Messages.MetadataResponse>(Array.concat frames).Brokers.Length
 
-        soon "aliases" (fun () -> told (connect 90) [ metadata; metadata; produce () ] = 33)
+        soon "aliases" (fun () -> told (connect 90) [ metadata; metadata; produce () ] = connections)
         Expect.equal (told (connect 90) [ metadata ]) 1 "a client that sends no batch")
 
 /// Has kcat write more batches than one connection carries in time. Debian's kcat has librdkafka 2.0.
@@ -188,7 +197,7 @@ let private kcat name variables (flags: string -> string list) (settings: string
         let reports =
             (shell "sh" (withReports @ common @ producing) (String.concat "\n" lines)).Result
 
-        Expect.stringContains reports "on broker 1001031" "the last alias"
+        Expect.stringContains reports $"on broker {1001000 + connections - 2}" "the last alias"
         let read = (shell "kcat" (common @ [ "-C"; "-K:"; "-e"; "-q" ]) "").Result
         Expect.sequenceEqual (Array.sort (read.TrimEnd().Split '\n')) (List.sort lines) "each record once")
 

@@ -22,7 +22,7 @@ let private nodesAt (host: string) count =
         for id in 1..count -> { Id = id; Host = host; Port = 9092; LeaseUntilMs = 0L }
     |]
 
-    LiveNodes(all, [| 1..count |], 1)
+    LiveNodes(all, [| 1..count |], 1, IsSpread = (count > 1))
 
 /// Load of a producer: the requests that it has under way, and their time.
 type private Load = { window: int; commitMs: int; partitions: int; producerId: int64; records: int; bytes: int -> int }
@@ -43,9 +43,9 @@ let private steady = { count = 13; batchBytes = 1500; spanMs = 99L; pauseMs = 0 
 let private full = { steady with batchBytes = 16_000 }
 
 /// Watches of one broker, with its clock and its warnings.
-type private Scene(topic: Topic) =
+type private Scene(topic: Topic, nodeCount: int) =
     let time = ManualTime()
-    let nodes = nodesAt "10.0.0.5" 1
+    let nodes = nodesAt "10.0.0.5" nodeCount
     let warnings = ResizeArray<string>()
 
     let sink = {
@@ -86,11 +86,18 @@ type private Scene(topic: Topic) =
 
     /// Returns the number of aliases in Metadata.
     member _.Told(context: RequestContext) =
-        watches.AliasesFor(context, nodes).Count
+        match watches.LayoutFor(context, nodes) with
+        | null -> 0
+        | layout -> layout.Aliases.Count
 
-    /// Returns the number of aliases in Metadata that lead no partition.
-    member _.Spare(context: RequestContext) =
-        watches.AliasesFor(context, nodes).Spare
+    /// Returns the number of partitions that each leader has in Metadata. Empty for the usual leaders.
+    member _.Shares(context: RequestContext) =
+        match watches.LayoutFor(context, nodes) with
+        | null -> []
+        | layout ->
+            [ 0 .. topic.PartitionCount - 1 ]
+            |> List.countBy (fun partition -> layout.LeaderOf(1, topic.Name, partition))
+            |> List.map snd
 
     /// Sends so many batches one at a time. Returns the number of refused batches.
     member _.Stream(context: RequestContext, flow: Flow, batches: int) =
@@ -112,7 +119,7 @@ type private Scene(topic: Topic) =
             refused <- refused + Convert.ToInt32(watch.Redirects(topic, 0, &header))
             let request = watch.Enter context
             time.Advance(TimeSpan.FromMilliseconds 100.0)
-            watch.Leave request
+            watch.Leave request |> ignore
             time.Advance(TimeSpan.FromMilliseconds(float flow.pauseMs))
 
         refused
@@ -159,27 +166,29 @@ type private Scene(topic: Topic) =
                     time.Advance(TimeSpan.FromMilliseconds(0.75 * float load.commitMs))
 
             // Later requests may be done first, on another shard.
-            entered |> Seq.tail |> Seq.iter watch.Leave
+            entered |> Seq.tail |> Seq.iter (watch.Leave >> ignore)
             time.Advance(TimeSpan.FromMilliseconds(0.25 * float load.commitMs))
-            watch.Leave entered[0]
+            watch.Leave entered[0] |> ignore
 
         refused
 
-let private sceneTest name (body: Scene -> unit) =
+let private layoutTest (partitions: int, nodeCount) name (body: Scene -> unit) =
     deskTest name (fun desk ->
         task {
-            let! _ = desk.Create("t", 64, [])
-            body (Scene(desk.Broker.Topics.Find("t")))
+            let! _ = desk.Create("t", partitions, [])
+            body (Scene(desk.Broker.Topics.Find("t"), nodeCount))
         })
+
+let private sceneTest = layoutTest (64, 1)
 
 let private java = "apache-kafka-java 4.4.0"
 
 let private granting = [
     sceneTest "a producer that is held up gets one refusal, and then aliases on all its connections" (fun scene ->
         let first, second = scene.Connect(), scene.Connect()
-        Expect.equal (scene.Send(first, wide, 8), scene.Told first) (1, 32) "the first connection"
+        Expect.equal (scene.Send(first, wide, 8), scene.Told first) (1, 9) "the first connection"
         Expect.equal (scene.Told second) 0 "a connection without batches"
-        Expect.equal (scene.Send(second, { wide with partitions = 1 }, 20), scene.Told second) (0, 32) "an alias")
+        Expect.equal (scene.Send(second, { wide with partitions = 1 }, 20), scene.Told second) (0, 9) "an alias")
 
     for name, software, load in
         [
@@ -188,7 +197,7 @@ let private granting = [
             "a producer with room in its window", None, { wide with window = 4 }
             "a producer with a larger window", None, { wide with window = 40 }
             "a producer of five partitions", None, { wide with partitions = 5 }
-            "a producer of twelve busy partitions", None, { wide with partitions = 12; records = 30 }
+            "a producer with twelve busy partitions of a large topic", None, { wide with partitions = 12; records = 30 }
             "a producer with quick commits", None, { wide with commitMs = 2 }
         ] do
         sceneTest $"{name} is left alone" (fun scene ->
@@ -198,10 +207,10 @@ let private granting = [
 
     for software, local, expected in
         [
-            "librdkafka 2.0.2", "10.0.0.5:9092", (1, 32)
+            "librdkafka 2.0.2", "10.0.0.5:9092", (1, 9)
             "librdkafka 2.0.2", "10.0.0.6:9092", (0, 0)
             "librdkafka 2.0.2", "10.0.0.5:9093", (0, 0)
-            "librdkafka 2.10.0", "10.0.0.6:9092", (1, 32)
+            "librdkafka 2.10.0", "10.0.0.6:9092", (1, 9)
         ] do
         sceneTest $"{software} gets {snd expected} aliases of 10.0.0.5:9092 from a socket at {local}" (fun scene ->
             let context = scene.Connect(software, local = local)
@@ -209,7 +218,37 @@ let private granting = [
 
     sceneTest "twelve quiet partitions get aliases" (fun scene ->
         let context = scene.Connect()
-        Expect.equal (scene.Send(context, { wide with partitions = 12 }, 8), scene.Told context) (1, 32) "aliases")
+        Expect.equal (scene.Send(context, { wide with partitions = 12 }, 8), scene.Told context) (1, 9) "aliases")
+
+    for partitions, shares in [ 12, [ 6; 6 ]; 20, [ 7; 7; 6 ]; 32, [ 7; 7; 6; 6; 6 ]; 11, [] ] do
+        layoutTest (partitions, 1) $"{partitions} busy partitions get the shares %A{shares}" (fun scene ->
+            let context = scene.Connect()
+
+            scene.Send(context, { wide with partitions = partitions; records = 30 }, 8)
+            |> ignore
+
+            Expect.equal (scene.Shares context) shares "partitions of each connection")
+
+    layoutTest (12, 3) "a producer that spins on three nodes is shown two" (fun scene ->
+        let context = scene.Connect()
+        Expect.isGreaterThan (scene.Stream(context, steady, 40)) 0 "refusals"
+        Expect.equal (scene.Shares context, scene.Told context) ([ 6; 6 ], 0) "shares and aliases")
+
+    sceneTest "producers share the connections that are left" (fun scene ->
+        let producers = [
+            for id in 1L .. 2L -> scene.Connect(spare = 10), { wide with producerId = id }
+        ]
+
+        for windows in [ 1; 8 ] do
+            for context, load in producers do
+                scene.Send(context, load, windows) |> ignore
+
+        Expect.equal [ for context, _ in producers -> scene.Told context ] [ 5; 5 ] "aliases")
+
+    testCase "only topics of fewer than six partitions share a connection" (fun () ->
+        let struct (topics, count) = Clients.Pace.groupsOf [| 3; 13; 3; 1; 6; 4; 2 |]
+        let groups = [ for topic in topics -> topic.First, topic.Count ]
+        Expect.equal (groups, count) ([ 0, 1; 1, 2; 0, 1; 3, 1; 4, 1; 3, 1; 3, 1 ], 5) "groups")
 
     sceneTest "one late commit grants nothing" (fun scene ->
         let context = scene.Connect()
@@ -227,13 +266,13 @@ let private granting = [
                     scene.Told context
             ]
 
-            Expect.equal told [ 0; 0; 32 ] "aliases")
+            Expect.equal told [ 0; 0; 9 ] "aliases")
 
     sceneTest "connections that are still to come count against the limit" (fun scene ->
-        let first, second = scene.Connect(spare = 63), scene.Connect(spare = 63)
+        let first, second = scene.Connect(spare = 10), scene.Connect(spare = 10)
         scene.Send(first, wide, 8) |> ignore
         Expect.equal (scene.Send(second, { wide with producerId = 8L }, 80)) 0 "refusals"
-        Expect.equal (scene.Told first, scene.Told second) (32, 0) "aliases"
+        Expect.equal (scene.Told first, scene.Told second) (9, 0) "aliases"
         Expect.stringContains (List.exactlyOne scene.Warnings) "--max-connections" "the cure")
 
     sceneTest "a producer that cannot reach its aliases gets the real nodes back" (fun scene ->
@@ -246,7 +285,7 @@ let private granting = [
                 scene.Told context
         ]
 
-        Expect.equal told [ 32; 32; 32; 32; 32; 32; 0; 0 ] "aliases"
+        Expect.equal told [ 9; 9; 9; 9; 9; 9; 0; 0 ] "aliases"
         Expect.equal (scene.Send(context, wide, 80)) 0 "later refusals")
 
     testCase "the batches behind a refused one are refused too, until the producer begins again" (fun () ->
@@ -284,22 +323,22 @@ let private takingBack = [
     sceneTest "a producer that spins moves to fewer aliases, and the spare ones are dropped later" (fun scene ->
         let alias = aliasOf scene
         Expect.equal (scene.Stream(alias, steady, 70)) 1 "refusals"
-        Expect.equal (scene.Told alias, scene.Spare alias) (9, 23) "seven partitions for each alias"
+        Expect.equal (scene.Told alias, scene.Shares(alias).Length) (9, 5) "half the connections lead"
         scene.Time.Advance(TimeSpan.FromSeconds 10.0)
-        Expect.equal (scene.Told alias, scene.Spare alias, scene.Warnings) (9, 0, []) "after the move")
+        Expect.equal (scene.Told alias, scene.Warnings) (4, []) "after the move")
 
     sceneTest "a producer that keeps spinning loses all aliases, and is advised to linger" (fun scene ->
         let alias = aliasOf scene
-        Expect.equal (scene.Stream(alias, steady, 1000), scene.Told alias) (4, 0) "moves to 9, 4, 2 and no aliases"
+        Expect.equal (scene.Stream(alias, steady, 1000), scene.Told alias) (3, 0) "moves to 5, 2 and 1 connections"
         Expect.isMatch (List.exactlyOne scene.Warnings) "wasting CPU.*linger.ms=200" "the warning")
 
     sceneTest "aliases come back after five minutes, if the window is full" (fun scene ->
         let alias = aliasOf scene
         scene.Stream(alias, steady, 70) |> ignore
-        Expect.equal (scene.Send(alias, wide, 80), scene.Told alias) (0, 9) "at first"
+        Expect.equal (scene.Send(alias, wide, 200), scene.Told alias) (0, 4) "at first"
         scene.Time.Advance(TimeSpan.FromMinutes 5.0)
         Expect.isGreaterThan (scene.Send(alias, wide, 40)) 0 "refusals"
-        Expect.equal (scene.Told alias) 32 "later")
+        Expect.equal (scene.Told alias) 9 "later")
 
     for name, flow in
         [
@@ -310,7 +349,7 @@ let private takingBack = [
         sceneTest $"a producer with {name} keeps its aliases" (fun scene ->
             let alias = aliasOf scene
             let refused = scene.Stream(alias, flow, 300)
-            Expect.equal (refused, scene.Told alias, scene.Warnings) (0, 32, []) "refusals, aliases and warnings")
+            Expect.equal (refused, scene.Told alias, scene.Warnings) (0, 9, []) "refusals, aliases and warnings")
 
     sceneTest "a single busy partition gets a warning and no refusal" (fun scene ->
         Expect.equal (scene.Stream(scene.Connect(), steady, 100)) 0 "refusals"
@@ -341,13 +380,16 @@ let private advising = [
         [
             "small batches", java, steady
             "large batches", java, { full with batchBytes = 900_000 }
-            "one record in each batch", java, { full with count = 1 }
             "pauses between its requests", java, { full with pauseMs = 100 }
             "no such setting", "tansu 0.4.0", full
         ] do
         sceneTest $"a window of one with {name} gets no warning" (fun scene ->
             scene.Stream(scene.Connect software, flow, 300) |> ignore
             Expect.isEmpty scene.Warnings "warnings")
+
+    sceneTest "a producer that waits for each record is told so, and not to enlarge its batches" (fun scene ->
+        scene.Stream(scene.Connect java, { full with count = 1 }, 100) |> ignore
+        Expect.isMatch (List.exactlyOne scene.Warnings) "waits for each record.*Celery" "the warning")
 
     sceneTest "kafka-python gets a warning even if it is slow to send its full batches" (fun scene ->
         for clientId in [ "orders"; "kafka-python-producer-1" ] do
