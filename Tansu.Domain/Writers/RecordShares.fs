@@ -64,9 +64,14 @@ module RecordShares =
         else
             before
 
-    /// Whether records that arrive at this rate should be uploaded concurrently. Entries are written one at a time, on
-    /// one connection of about 80 MB/s. From 32 MiB/s on, their transfer adds more latency than a second PUT does.
+    /// The size of the objects in which records that arrive at this rate are uploaded concurrently; 0 if they go into
+    /// the entries. Entries are written one at a time, on one connection of about 80 MB/s. From 24 MiB/s on, their
+    /// transfer adds more latency than a second PUT does. An object fills in 1/32 s, and 2 MiB still transfer quickly.
     /// An operator who sets a long commit interval prefers fewer requests.
-    let needsUploads (commitInterval: System.TimeSpan) (smallEntryBytes: int) (bytes: int64) (within: System.TimeSpan) =
-        commitInterval.TotalMilliseconds < 100.0
-        && float bytes > 32.0 * float smallEntryBytes * within.TotalSeconds
+    let uploadBytes (commitInterval: System.TimeSpan) (smallEntryBytes: int) (bytesPerSecond: int64) =
+        let small, perSecond = float smallEntryBytes, float bytesPerSecond
+
+        if commitInterval.TotalMilliseconds < 100.0 && perSecond > 24.0 * small then
+            int (System.Math.Clamp(perSecond / 32.0, small, 2.0 * small))
+        else
+            0

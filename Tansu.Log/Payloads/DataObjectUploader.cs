@@ -24,6 +24,8 @@ internal sealed class DataObjectUploader(
 {
     private long _number;
 
+    public string LogName => logName;
+
     /// <summary>Starts an upload. The batches must not change until it is complete.</summary>
     public void Start(DataObject content) => content.Upload = UploadAsync(content);
 

@@ -133,6 +133,7 @@ internal sealed class CommandQueue<TCommand, TReply>
         List<PendingCommand<TCommand, TReply>>? abandoned = null;
         lock (_lock)
         {
+            maxBytes = _packer.IsLogBusy ? _options.ForwardedBytes : maxBytes;
             var room = Math.Max(0, Math.Min(maxBytes, _options.InlinePayloadBytes) - bytesAtWriter);
             TakeInto(taken, _packer.PackForWriter(room), ref abandoned);
         }

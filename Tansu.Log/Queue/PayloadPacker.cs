@@ -23,7 +23,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// <summary>The data objects of waiting commands, in the order of the commands.</summary>
     private readonly List<DataObject> _packed = [];
 
-    private readonly RecordRate _rate = new(options);
+    private readonly RecordRate _rate = new(options, uploader.LogName);
 
     /// <summary>The payload bytes of waiting commands that are in no data object.</summary>
     private long _looseBytes;
@@ -40,14 +40,18 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// <summary>Whether a broker without a link competes for the log's entries.</summary>
     public bool IsRacing { get; set; }
 
+    /// <inheritdoc cref="RecordRate.IsLogBusy"/>
+    public bool IsLogBusy => _rate.IsLogBusy;
+
     private bool PacksTogether => options.DataObjectBytes > 0;
 
-    /// <summary>The size of a full data object. A slow store gets smaller ones, and more at a time.</summary>
-    private int ObjectBytes => (int)Math.Min(options.DataObjectBytes, 2L * options.EntrySize.MaxBytes);
+    /// <summary>The size of a full data object. A slow store or a high rate gets smaller ones.</summary>
+    private int ObjectBytes => (int)Math.Min(
+        options.DataObjectBytes, _rate.IsHigh ? _rate.UploadBytes : 2L * options.EntrySize.MaxBytes);
 
     /// <summary>The loose bytes above which a commit uploads data objects first.</summary>
-    private int InlineBytes =>
-        Math.Min(options.EntryBytesNow, IsRacing || _rate.IsHigh ? options.SmallEntryBytes : int.MaxValue);
+    private int InlineBytes => Math.Min(
+        options.EntryBytesNow, IsRacing ? options.SmallEntryBytes : _rate.IsHigh ? ObjectBytes : int.MaxValue);
 
     /// <summary>
     /// Whether the loose payloads fill a data object. Half of one is enough if they need an upload anyway, and the
@@ -85,7 +89,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// <summary>
     /// Whether the loop may take commands for its next entry. The entry waits for all data objects that were started
     /// before the loop first asked, so that it stores all their commands. If there were none, it waits for those that
-    /// start now.
+    /// start now. At a high rate, uploads always are in flight, so the entry takes only the finished ones.
     /// </summary>
     public bool TryStartEntry()
     {
@@ -103,7 +107,11 @@ internal sealed class PayloadPacker<TCommand, TReply>(
             PackLoose();
         }
 
-        if (_awaited == 0)
+        if (_rate.IsHigh)
+        {
+            _awaited = 0;
+        }
+        else if (_awaited == 0)
         {
             _awaited = started > 0 ? started : _packed.Count;
         }
@@ -123,7 +131,8 @@ internal sealed class PayloadPacker<TCommand, TReply>(
 
     /// <summary>
     /// Packs the loose payloads if they are too many to send to the writer. Only a full data object starts beside
-    /// another upload, or within its commit interval, so that objects grow with the load.
+    /// another upload, or within its commit interval, so that objects grow with the load. On a busy log, latency counts
+    /// more, so each interval has an upload.
     /// </summary>
     /// <param name="room">The bytes that may be sent.</param>
     /// <returns>The bytes of loose payloads that go to the writer now.</returns>
@@ -135,7 +144,8 @@ internal sealed class PayloadPacker<TCommand, TReply>(
             return room;
         }
 
-        if (_looseBytes > 0 && _uploadPause.IsCompleted && _packed.TrueForAll(static one => one.Upload.IsCompleted))
+        var mayStart = (IsLogBusy && !_rate.IsHigh) || _packed.TrueForAll(static one => one.Upload.IsCompleted);
+        if (_looseBytes > 0 && _uploadPause.IsCompleted && mayStart)
         {
             PackLoose();
             _uploadPause = Task.Delay(options.CommitInterval, options.TimeProvider);

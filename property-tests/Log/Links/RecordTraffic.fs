@@ -101,6 +101,27 @@ let tests =
                 Expect.isLessThan links.SentBytes 100_000L "only addresses travel"
             })
 
+        for megabytes, objects in [ 8, 0; 15, 1 ] do
+            onObjectStore $"2 MB take {objects} uploads after two brokers got {megabytes} MB/s each" (fun fleet ->
+                task {
+                    let time = ManualTime()
+                    fleet.Pace <- TimeSpan.Zero, time
+                    let! writer, _ = fleet.Join "a"
+                    let! second, _ = fleet.Join "a"
+
+                    for _ in 1..megabytes do
+                        let! _ = Task.WhenAll(submit writer 1_000_000, submit second 1_000_000)
+                        ()
+
+                    time.Advance(TimeSpan.FromSeconds 1.0)
+
+                    // The writer's rate travels ahead of its entry.
+                    let! _ = submit writer 10
+                    do! second.replica.CatchUpAsync patience
+                    let! _ = submit second 2_000_000
+                    Expect.equal (objectCount second) objects "data objects"
+                })
+
         onObjectStore "a broker uploads once per commit interval" (fun fleet ->
             task {
                 let! _ = fleet.Join "a"

@@ -195,35 +195,76 @@ let private flushes =
             })
 
         for intervalMs, perSecond, isInline in [ 30.0, 10, true; 30.0, 20, false; 100.0, 20, true ] do
-            testCaseTask $"of 2 MB, {perSecond} per second, every {intervalMs} ms, is an entry: {isInline}" (fun () ->
-                task {
-                    let time = ManualTime()
+            testCaseTask
+                $"of 3 MB, after {2 * perSecond} MB/s, every {intervalMs} ms, is an entry: {isInline}"
+                (fun () ->
+                    task {
+                        let time = ManualTime()
 
-                    let large =
-                        ReplicaOptions(
-                            DataObjectBytes = 8 * 1024 * 1024,
-                            CommitInterval = TimeSpan.FromMilliseconds intervalMs,
-                            TimeProvider = time,
-                            IsShared = false
-                        )
+                        let large =
+                            ReplicaOptions(
+                                DataObjectBytes = 8 * 1024 * 1024,
+                                CommitInterval = TimeSpan.FromMilliseconds intervalMs,
+                                TimeProvider = time,
+                                IsShared = false
+                            )
 
-                    let! one = openWith large 0L (MemorySpace())
+                        let! one = openWith large 0L (MemorySpace())
 
-                    let writeAfter (pauseMs: float) length =
-                        time.Advance(TimeSpan.FromMilliseconds pauseMs)
-                        let bytes = recordBatch 1 length
-                        let payload = Payload [| ReadOnlyMemory bytes |]
-                        one.replica.SubmitAsync(appendCommand (partition 0) 1 bytes, payload, patience)
+                        let writeAfter (pauseMs: float) length =
+                            time.Advance(TimeSpan.FromMilliseconds pauseMs)
+                            let bytes = recordBatch 1 length
+                            let payload = Payload [| ReadOnlyMemory bytes |]
+                            one.replica.SubmitAsync(appendCommand (partition 0) 1 bytes, payload, patience)
 
-                    for _ in 1..9 do
-                        let! _ = writeAfter 100.0 (perSecond * 200_000)
-                        ()
+                        for _ in 1..9 do
+                            let! _ = writeAfter 100.0 (perSecond * 200_000)
+                            ()
 
-                    let! _ = writeAfter 100.0 2_000_000
-                    let! _ = writeAfter 5000.0 2_000_000
-                    let places = sources one (partition 0) |> List.map _.IsInlineEntry
-                    Expect.equal places[9..] [ isInline; true ] "under load, and after a pause"
-                })
+                        let! _ = writeAfter 100.0 3_000_000
+                        let! _ = writeAfter 5000.0 3_000_000
+                        let places = sources one (partition 0) |> List.map _.IsInlineEntry
+                        Expect.equal places[9..] [ isInline; true ] "under load, and after a pause"
+                    })
+
+        testCaseTask "at a high rate commits the finished uploads, while a later one is in flight" (fun () ->
+            task {
+                let time, late = ManualTime(), TaskCompletionSource()
+
+                let large =
+                    ReplicaOptions(DataObjectBytes = 8 * 1024 * 1024, TimeProvider = time, IsShared = false)
+
+                let holds =
+                    beforePuts (fun content ->
+                        if content.Length < 3_000_000L then
+                            late.Task
+                        else
+                            Task.CompletedTask)
+
+                let! one = openThrough holds large 0L (MemorySpace())
+
+                let write length =
+                    let bytes = recordBatch 1 length
+                    let payload = Payload [| ReadOnlyMemory bytes |]
+                    one.replica.SubmitAsync(appendCommand (partition 0) 1 bytes, payload, Timeout.InfiniteTimeSpan)
+
+                for _ in 1..12 do
+                    time.Advance(TimeSpan.FromMilliseconds 100.0)
+                    let! _ = write 4_000_000
+                    ()
+
+                let before, gate = one.log.Appends, TaskCompletionSource()
+                one.log.Script [ After gate.Task ]
+                let first = write 10
+                SpinWait.SpinUntil(fun () -> one.log.Appends > before)
+                let finished, inFlight = write 4_000_000, write 2_500_000
+                gate.SetResult()
+                let! _ = (Task.WhenAll [ first; finished ]).WaitAsync patience
+                Expect.isFalse inFlight.IsCompleted "the later batch"
+                late.SetResult()
+                let! _ = inFlight.WaitAsync patience
+                Expect.equal (one.log.Appends - before) 3 "entries"
+            })
 
         testCaseTask "reads back the same on a broker that did not write it" (fun () ->
             task {
