@@ -18,6 +18,7 @@ namespace Tansu.Tool.Perf;
 internal sealed class ProduceRun(ClientOptions options, PerfTask task, PerfMeter meter)
 {
     private readonly CompressionCodec _codec = Codecs.Named(task.Compression);
+    private int _mostPerBatch;
 
     private double RatePerClient => task.RecordsPerSecond / task.Clients;
 
@@ -104,9 +105,14 @@ internal sealed class ProduceRun(ClientOptions options, PerfTask task, PerfMeter
             {
                 cancellationToken.ThrowIfCancellationRequested();
                 var dueAt = await WaitUntilDueAsync(startedAt, sent, cancellationToken);
-                var count = (int)Math.Min(perBatch, share - sent);
+                var batch = await free.ReadAsync(cancellationToken);
+
+                // Like a real producer, put the records that have waited into the next batch.
+                var overdue = (long)(Stopwatch.GetElapsedTime(startedAt).TotalSeconds * RatePerClient) - sent;
+                var wanted = overdue >= 2L * perBatch ? Math.Min(overdue, _mostPerBatch) : perBatch;
+                var count = (int)Math.Min(wanted, share - sent);
                 count = task.TransactionRecords > 0 ? (int)Math.Min(count, task.TransactionRecords - inTransaction) : count;
-                var batch = count == perBatch ? await free.ReadAsync(cancellationToken) : Fill(count, Random.Shared);
+                batch = batch.Writer.RecordCount == count ? batch : Fill(count, Random.Shared);
                 batch.Partition = partition++ % producer.PartitionCount;
                 batch.StartedAt = dueAt;
                 batch.Writer.MoveTo(options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds());
@@ -152,7 +158,7 @@ internal sealed class ProduceRun(ClientOptions options, PerfTask task, PerfMeter
         var random = new Random();
         var one = Fill(1, random).Writer.UncompressedBytes;
         // Later records have longer offset deltas.
-        var most = Math.Max(1, (task.BatchBytes - RecordBatchHeader.Length) / (one + 2));
+        var most = _mostPerBatch = Math.Max(1, (task.BatchBytes - RecordBatchHeader.Length) / (one + 2));
         var perBatch = RatePerClient > 0 ? (int)Math.Clamp(RatePerClient * task.LingerMs / 1000, 1, most) : most;
         if (task.TransactionRecords > 0)
         {

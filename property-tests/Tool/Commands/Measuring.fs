@@ -79,6 +79,28 @@ let tests =
                         latencies "latencyMs" document
                 })
 
+        testCaseTask "produce puts overdue records into its next batch" (fun () ->
+            task {
+                use scratch = new Scratch()
+                use broker = RealBroker.Start(scratch.Path, [ "--commit-interval"; "200ms" ], [])
+
+                let paced = [
+                    "--records"
+                    "400"
+                    "--throughput"
+                    "400"
+                    "--record-size"
+                    "10"
+                    "--linger-ms"
+                    "1"
+                ]
+
+                let! document = measure broker.Bootstrap ([ "produce"; "t"; "--create" ] @ paced)
+
+                // With one record in each batch, five batches per commit would carry 25 records per second.
+                Expect.isGreaterThan ((at "recordsPerSecond" document).GetDouble()) 50.0 "records per second"
+            })
+
         testCaseTask "consume reads several topics and goes on where its group was, and new names are told" (fun () ->
             task {
                 use scratch = new Scratch()
