@@ -32,6 +32,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["slow-store"] = SlowStoreBenchmark.RunAsync,
     ["standby"] = StandbyBenchmark.RunAsync,
     ["stores"] = StoresBenchmark.RunAsync,
+    ["sweep"] = SweepBenchmark.RunAsync,
     ["tls"] = TlsBenchmark.RunAsync,
     ["two-stores"] = TwoStoresBenchmark.RunAsync,
     ["validation"] = ValidationBenchmark.RunAsync,

@@ -1,0 +1,121 @@
+using System.Globalization;
+
+namespace Tansu.Benchmarks;
+
+/// <summary>
+/// Searches for workloads on which default clients fall off a latency cliff. Two of three workloads are drawn from a
+/// seed. The third changes one dimension of the worst so far, and so climbs towards the worst latency.
+/// </summary>
+internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
+{
+    private const string Repeat = "dotnet run -c Release --project benchmarks -- sweep";
+
+    /// <summary>A client may need a second setting once the first has lifted its limit.</summary>
+    private const int MostTunings = 2;
+
+    private readonly Lazy<PostgresServer> _postgres = new(PostgresServer.Start);
+    private int _databases;
+
+    /// <summary>Takes <c>count</c>, <c>seed</c> and <c>seconds</c>, or the dimensions of one workload.</summary>
+    public static async Task<int> RunAsync(string[] arguments)
+    {
+        CultureInfo.DefaultThreadCurrentCulture = CultureInfo.InvariantCulture;
+        var given = arguments.Select(static word => word.Split('=', 2)).ToLookup(static one => one[0], one => one[^1]);
+        if (given.Any(static one => one.Key is not ("count" or "seed" or "seconds") && !Workload.IsDimension(one.Key)))
+        {
+            Console.Error.WriteLine("usage: sweep [count=150] [seed=1] [seconds=4] [DIMENSION=VALUE…]");
+            return 2;
+        }
+
+        if (ApacheKafka.FindHome() is null)
+        {
+            return 2;
+        }
+
+        int Number(string name, int usual) =>
+            given.Contains(name) ? int.Parse(given[name].Last(), CultureInfo.InvariantCulture) : usual;
+        var chosen = given.Where(static one => Workload.IsDimension(one.Key)).ToList();
+        Workload Fixed(Workload workload) => chosen.Aggregate(workload, static (all, one) => all.With(one.Key, one.Last()));
+
+        using var sweep = new SweepBenchmark(TimeSpan.FromSeconds(Number("seconds", 4)));
+        var isSingle = chosen.Count > 0 && !given.Contains("count");
+        var (draws, steps) = (new Random(Number("seed", 1)), new Random(-Number("seed", 1) - 1));
+        List<Result> results = [];
+        while (results.Count < (isSingle ? 1 : Number("count", 150)))
+        {
+            var workload = isSingle ? Workload.Default
+                : results.Count % 3 == 2 ? results.MaxBy(static one => one.Score)!.Workload.Neighbour(steps)
+                : Workload.Draw(draws);
+            results.Add(await sweep.JudgeAsync(Fixed(workload), results.Count));
+        }
+
+        Summarize(results);
+        return results.Exists(static one => one.Score > 1) ? 1 : 0;
+    }
+
+    public void Dispose()
+    {
+        if (_postgres.IsValueCreated)
+        {
+            _postgres.Value.Dispose();
+        }
+    }
+
+    private static void Summarize(List<Result> results)
+    {
+        Console.WriteLine("\n| Store | Workloads | Failed | Tuned | p50: median, 90th percentile, worst | p99: the same |");
+        Console.WriteLine("|---|---|---|---|---|---|");
+        foreach (var some in results.GroupBy(static one => one.Workload["store"]).OrderBy(static one => one.Key))
+        {
+            string Spread(Func<SweepRun, double> figure)
+            {
+                double[] sorted = [.. some.Select(one => figure(one.Run)).Order()];
+                return $"{Medians.At(sorted, 0.5):F0}, {Medians.At(sorted, 0.9):F0}, {sorted[^1]:F0} ms";
+            }
+
+            Console.WriteLine(
+                $"| {some.Key} | {some.Count()} | {some.Count(static one => one.Score > 1)} "
+                + $"| {some.Count(static one => one.IsTuned)} | {Spread(static run => run.P50)} "
+                + $"| {Spread(static run => run.P99)} |");
+        }
+
+        var worst = results.MaxBy(static one => one.Score)!;
+        Console.WriteLine($"\nThe worst uses {worst.Score:P0} of a bound: {worst.Run}\n  {Repeat} {worst.Workload}");
+    }
+
+    /// <summary>A client that is its own limit must reach 80 % of it, and pass with the broker's advice.</summary>
+    private async Task<Result> JudgeAsync(Workload workload, int number)
+    {
+        var (current, run) = (workload, await MeasureAsync(workload));
+        for (var tunings = 0; tunings < MostTunings && SweepRules.Score(current, run) > 1; tunings++)
+        {
+            if (SweepRules.ClientLimit(current) is not { } limit
+                || run.RecordsPerSecond < 0.8 * Math.Min(limit, SweepRules.Offered(current))
+                || SweepRules.Tuned(current, run.Advice) is not { } tuned)
+            {
+                break;
+            }
+
+            Console.WriteLine($"{number,3} limit of {limit:F0} records/s in the client; {current}: {run}");
+            (current, run) = (tuned, await MeasureAsync(tuned));
+        }
+
+        var result = new Result(workload, run, SweepRules.Score(current, run), IsTuned: current != workload);
+        Console.WriteLine($"{number,3} {(result.Score > 1 ? "FAIL" : "ok  ")} {current}: {run}");
+        if (result.Score > 1)
+        {
+            Console.WriteLine($"    {Repeat} {workload}");
+        }
+
+        return result;
+    }
+
+    private async Task<SweepRun> MeasureAsync(Workload workload)
+    {
+        var database = workload["store"] == "tiered" ? $"sweep_{++_databases}" : null;
+        await (database is null ? Task.CompletedTask : _postgres.Value.CreateAsync(database));
+        return await SweepRun.MeasureAsync(workload, database is null ? null : _postgres.Value.Url(database), window);
+    }
+
+    private sealed record Result(Workload Workload, SweepRun Run, double Score, bool IsTuned);
+}

@@ -1,0 +1,85 @@
+using System.Text.RegularExpressions;
+
+namespace Tansu.Benchmarks;
+
+/// <summary>The bounds of a workload, and the limits that its client has on any broker with such a store.</summary>
+internal static partial class SweepRules
+{
+    private const int Window = 5;
+    private const double MostRequestBytes = 1_000_000;
+    private const double JavaBatchBytes = 16_384;
+
+    /// <summary>A client that waits for its responses gets one round of them in about two PUTs.</summary>
+    private const double RoundSeconds = 2 * TimedS3.PutMs / 1000;
+
+    /// <summary>
+    /// The largest share of a latency bound that a run uses; above 1 it fails. The bounds are 4, 12 and 16 PUTs for
+    /// p50, p99 and end-to-end p99. A window doubles them, and a transaction adds a second for its consumers. A run
+    /// also fails with missing records, or if the clients use more than one core.
+    /// </summary>
+    public static double Score(Workload workload, SweepRun run)
+    {
+        var putMs = TimedS3.PutMs * (workload.IsIdempotent ? 2 : 1);
+        var lingerMs = workload.Number("linger.ms");
+        var transactionMs = workload["delivery"] == "transactions" ? 1000 : 0;
+        var isSlowSender = workload["delivery"] == "sync" && run.RecordsPerSecond < 0.8 * Offered(workload);
+        double[] shares =
+        [
+            run.P50 / ((4 * putMs) + lingerMs), run.P99 / ((12 * putMs) + lingerMs),
+            run.EndToEndP99 / ((16 * putMs) + lingerMs + transactionMs),
+            run.Missing > 0 || run.ClientCores > 1 || isSlowSender ? 2 : 0,
+        ];
+        return shares.Max();
+    }
+
+    /// <summary>The records per second that all producers try to send.</summary>
+    public static double Offered(Workload workload) => workload.RateOfProducer * workload.Producers * workload.Duty;
+
+    /// <summary>The records per second that the clients alone allow; null if they are not the limit.</summary>
+    public static double? ClientLimit(Workload workload)
+    {
+        var bytes = workload.Number("bytes");
+        double? ofRound = null;
+        if (workload["delivery"] == "sync")
+        {
+            ofRound = 1;
+        }
+        else if (workload.IsJava)
+        {
+            var ofRequest = workload.Partitions * Math.Max(1, Math.Floor(JavaBatchBytes / bytes));
+            ofRound = Window * Math.Min(ofRequest, MostRequestBytes / bytes);
+        }
+        else if (workload.IsIdempotent && workload.Partitions <= Window)
+        {
+            // librdkafka busy-waits from five records in flight on, and then sends one batch per partition and round.
+            return workload.RateOfProducer * RoundSeconds / workload.Partitions >= 1
+                ? workload.Producers * workload.Partitions * (MostRequestBytes / bytes) / RoundSeconds
+                : null;
+        }
+
+        // Keys spread records unevenly, so some partitions queue well below the limit.
+        var limit = ofRound / RoundSeconds;
+        return workload.RateOfProducer > limit / 2 ? limit * workload.Producers : null;
+    }
+
+    /// <summary>Applies the brokers' advice; null if it specifies nothing.</summary>
+    public static Workload? Tuned(Workload workload, string advice)
+    {
+        if (advice.Contains("flush()", StringComparison.Ordinal))
+        {
+            return workload.With("delivery", "plain");
+        }
+
+        if (advice.Contains("six partitions", StringComparison.Ordinal))
+        {
+            return workload.With("partitions", "6").With("topics", "1");
+        }
+
+        return Setting().Matches(advice) is { Count: > 0 } settings
+            ? settings.Aggregate(workload, static (tuned, one) => tuned.With(one.Groups[1].Value, one.Groups[2].Value))
+            : null;
+    }
+
+    [GeneratedRegex(@"(linger\.ms|batch\.size)=(\d+)")]
+    private static partial Regex Setting();
+}

@@ -1,0 +1,126 @@
+using System.Buffers.Binary;
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Text.Json;
+using Confluent.Kafka;
+using Confluent.Kafka.Admin;
+
+namespace Tansu.Benchmarks;
+
+/// <summary>The result of one workload on a new cluster. Times are in milliseconds.</summary>
+/// <param name="Missing">The records that failed, got no response, or were not read.</param>
+/// <param name="P50">The median wait for an acknowledgement.</param>
+/// <param name="P99">The 99th percentile of that wait.</param>
+/// <param name="EndToEndP99">The 99th percentile of the wait for a consumer.</param>
+/// <param name="RecordsPerSecond">The acknowledged records.</param>
+/// <param name="ClientCores">The CPU of librdkafka's producers and consumers.</param>
+/// <param name="Advice">The settings that the brokers recommend; empty for none.</param>
+internal sealed record SweepRun(
+    long Missing, double P50, double P99, double EndToEndP99, double RecordsPerSecond, double ClientCores, string Advice)
+{
+    private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(3.5);
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+    private static readonly string[] MockThreads = [".NET TP Worker", ".NET Sockets", ".NET Timer", ".NET Tiered"];
+
+    /// <summary>Starts a cluster, runs the workload, and measures for a time after a warm-up.</summary>
+    public static async Task<SweepRun> MeasureAsync(Workload workload, string? database, TimeSpan window)
+    {
+        using var fleet = await Fleet.StartAsync(new FleetPlan(workload.Number("brokers"))
+        {
+            HasOneAddress = workload["brokers"].EndsWith("-shared", StringComparison.Ordinal),
+            Racks = ["a"],
+            Store = database,
+            HasDataStore = database is not null,
+            Settings = [$"MEMORY_LIMIT={workload["memory"]}"],
+        });
+        fleet.HasTail = false;
+        await CreateTopicsAsync(workload, fleet);
+
+        using var stop = new CancellationTokenSource();
+        var (read, readLate) = (new ConcurrentBag<Trip>(), new ConcurrentBag<Trip>());
+        var producing = new SweepProducers(workload, fleet.Bootstrap, WarmUp + window).RunAsync();
+        List<Task> consumers = [FleetClients.OnOwnThread(() => Consume(workload, fleet, "first", read, stop.Token))];
+        await Task.WhenAny(producing, Task.Delay(WarmUp));
+        var catchesUp = workload.Number("catch-up") == 1;
+        if (catchesUp)
+        {
+            consumers.Add(FleetClients.OnOwnThread(() => Consume(workload, fleet, "late", readLate, stop.Token)));
+        }
+
+        var cores = await MeasureCoresAsync(window);
+        var (trips, sent) = await producing;
+        var advice = await AdviceOfAsync(fleet);
+        var stored = trips.Count(static trip => trip.WaitMs >= 0);
+        long Unread() => Math.Max(0, stored - read.Count) + (catchesUp ? Math.Max(0, stored - readLate.Count) : 0);
+        for (var clock = Stopwatch.StartNew(); Unread() > 0 && clock.Elapsed < Patience;)
+        {
+            await Task.Delay(20);
+        }
+
+        await stop.CancelAsync();
+        await Task.WhenAll(consumers);
+        var sinceMs = trips.Select(static trip => trip.SentMs).DefaultIfEmpty().Min() + WarmUp.TotalMilliseconds;
+        var untilMs = sinceMs + window.TotalMilliseconds;
+        double At(IEnumerable<Trip> all, double share) => Medians.At(
+            [.. all.Where(trip => trip.SentMs >= sinceMs).Select(static trip => trip.WaitMs).Order().DefaultIfEmpty(1e5)],
+            share);
+        var acknowledged = trips.Count(trip => trip.SentMs + trip.WaitMs is var at && at >= sinceMs && at < untilMs);
+        return new(
+            Math.Max(sent, trips.Length) - stored + Unread(), At(trips, 0.5), At(trips, 0.99), At(read, 0.99),
+            acknowledged / window.TotalSeconds, cores, advice);
+    }
+
+    public override string ToString() =>
+        $"p50 {P50:F0}, p99 {P99:F0}, end to end p99 {EndToEndP99:F0} ms, {RecordsPerSecond:F0} records/s, "
+        + $"clients {ClientCores:F2} cores, {Missing} missing";
+
+    private static async Task CreateTopicsAsync(Workload workload, Fleet fleet)
+    {
+        using var admin = new AdminClientBuilder(new AdminClientConfig { BootstrapServers = fleet.Bootstrap })
+            .SetLogHandler(static (_, _) => { }).Build();
+        await admin.CreateTopicsAsync(workload.Topics.Select(name =>
+            new TopicSpecification { Name = name, NumPartitions = workload.PartitionsOfTopic, ReplicationFactor = 1 }));
+    }
+
+    /// <summary>Reads all partitions and commits. A fixed assignment keeps rebalances out of the short run.</summary>
+    private static void Consume(
+        Workload workload, Fleet fleet, string group, ConcurrentBag<Trip> trips, CancellationToken stop)
+    {
+        var config = new ConsumerConfig { BootstrapServers = fleet.Bootstrap, GroupId = group };
+        using var consumer = new ConsumerBuilder<Ignore, double>(config)
+            .SetValueDeserializer(new TimeOfSending()).SetLogHandler(static (_, _) => { }).Build();
+        consumer.Assign(workload.Topics.SelectMany(topic => Enumerable.Range(0, workload.PartitionsOfTopic)
+            .Select(partition => new TopicPartitionOffset(topic, partition, 0))));
+        while (!stop.IsCancellationRequested)
+        {
+            if (consumer.Consume(20) is { Message.Value: var sentMs })
+            {
+                trips.Add(new(sentMs, SweepProducers.NowMs - sentMs));
+            }
+        }
+    }
+
+    private static async Task<double> MeasureCoresAsync(TimeSpan window)
+    {
+        var (own, mock) = (Environment.CpuUsage.TotalTime, OtherProcess.OwnThreadSeconds(MockThreads));
+        await Task.Delay(window);
+        var ofMock = OtherProcess.OwnThreadSeconds(MockThreads).Sum(one => one.Value - mock.GetValueOrDefault(one.Key));
+        return ((Environment.CpuUsage.TotalTime - own).TotalSeconds - ofMock) / window.TotalSeconds;
+    }
+
+    private static async Task<string> AdviceOfAsync(Fleet fleet)
+    {
+        var output = await LoadPoint.RunToolAsync(OtherProcess.BrokerProgram, "cluster", "--json", "-b", fleet.Bootstrap);
+        using var overview = JsonDocument.Parse(output ?? "{}");
+        return overview.RootElement.TryGetProperty("slowClients", out var clients)
+            && clients is { ValueKind: JsonValueKind.Array } && clients.GetArrayLength() > 0
+            ? clients[0].GetRawText()
+            : "";
+    }
+
+    private sealed class TimeOfSending : IDeserializer<double>
+    {
+        public double Deserialize(ReadOnlySpan<byte> data, bool isNull, SerializationContext context) =>
+            BinaryPrimitives.ReadDoubleBigEndian(data);
+    }
+}

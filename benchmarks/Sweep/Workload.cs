@@ -1,0 +1,87 @@
+using System.Globalization;
+
+namespace Tansu.Benchmarks;
+
+/// <summary>A workload of the sweep: a value for each dimension, written as <c>name=value</c> words.</summary>
+internal sealed class Workload
+{
+    /// <summary>The most that two cores carry beside the brokers and the store.</summary>
+    private const int MostRecordsPerSecond = 6000;
+    private const int MostBytesPerSecond = 30_000_000;
+
+    /// <summary>The values that are drawn; a repeated one is more likely. The first is the default.</summary>
+    private static readonly (string Name, string[] Values)[] Dimensions =
+    [
+        ("client", ["librdkafka", "librdkafka", "java"]),
+        ("delivery", ["plain", "plain", "plain", "idempotent", "idempotent", "idempotent", "transactions", "sync"]),
+        ("compression", ["none", "none", "lz4", "zstd"]),
+        ("producers", ["1", "2", "4", "8", "32", "200"]),
+        ("topics", ["1", "1", "1", "4", "50"]),
+        ("partitions", ["12", "1", "3", "6", "8", "16", "32", "64", "256", "1000"]),
+        ("bytes", ["1000", "100", "300", "3000", "10000", "50000", "200000"]),
+        ("percent", ["10", "30", "60", "100"]),
+        ("bursts", ["0", "0", "0", "1"]),
+        ("catch-up", ["0", "0", "1"]),
+        ("memory", ["256MiB", "1GiB"]),
+        ("store", ["s3", "s3", "s3", "tiered"]),
+        ("brokers", ["1", "1", "3", "3-shared"]),
+
+        // Only the broker's advice sets these. 0 is the client's default.
+        ("linger.ms", ["0"]),
+        ("batch.size", ["0"]),
+    ];
+
+    private readonly Dictionary<string, string> _values;
+
+    private Workload(Dictionary<string, string> values) => _values = values;
+
+    public static Workload Default { get; } =
+        new(Dimensions.ToDictionary(static one => one.Name, static one => one.Values[0]));
+
+    public bool IsJava => this["client"] == "java";
+
+    /// <summary>Java's producer is idempotent by default.</summary>
+    public bool IsIdempotent => IsJava || this["delivery"] is "idempotent" or "transactions";
+
+    /// <summary>Clients that block need a thread each, and Java's a large heap, so there are fewer of them.</summary>
+    public int Producers =>
+        Math.Min(Number("producers"), IsJava || this["delivery"] is "transactions" or "sync" ? 32 : 200);
+
+    /// <summary>The topics share the partitions, but each has at least one.</summary>
+    public int PartitionsOfTopic => Math.Max(1, Number("partitions") / Number("topics"));
+
+    public int Partitions => PartitionsOfTopic * Number("topics");
+
+    public string[] Topics => [.. Enumerable.Range(0, Number("topics")).Select(static number => $"sweep-{number}")];
+
+    /// <summary>With bursts, each second's records are sent in this part of it, at the rate of the others.</summary>
+    public double Duty => Number("bursts") == 1 ? 0.25 : 1;
+
+    /// <summary>The records per second of one producer while it sends.</summary>
+    public double RateOfProducer =>
+        Math.Min(MostRecordsPerSecond, MostBytesPerSecond / Number("bytes")) * Number("percent") / 100.0 / Producers;
+
+    public string this[string name] => _values[name];
+
+    public static bool IsDimension(string name) => Default._values.ContainsKey(name);
+
+    public static Workload Draw(Random random) =>
+        new(Dimensions.ToDictionary(static one => one.Name, one => random.GetItems(one.Values, 1)[0]));
+
+    public int Number(string name) => int.Parse(this[name].Split('-')[0], CultureInfo.InvariantCulture);
+
+    public Workload With(string name, string value) => new(new(_values) { [name] = value });
+
+    /// <summary>Returns a workload that differs in one dimension.</summary>
+    public Workload Neighbour(Random random)
+    {
+        var changes = Dimensions.SelectMany(one => one.Values.Distinct().Select(value => (one.Name, Value: value)));
+        var (name, value) = random.GetItems(changes.Where(one => this[one.Name] != one.Value).ToArray(), 1)[0];
+        return With(name, value);
+    }
+
+    /// <summary>Lists the values that differ from the defaults.</summary>
+    public override string ToString() => string.Join(' ', Dimensions
+        .Where(one => one.Name == "client" || this[one.Name] != one.Values[0])
+        .Select(one => $"{one.Name}={this[one.Name]}"));
+}
