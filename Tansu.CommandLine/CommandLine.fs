@@ -236,6 +236,14 @@ type CommandLine private () =
             parseCommand first arguments[1..]
         elif first = "__complete" && arguments.Length = 2 then
             complete arguments[1]
+        // The program runs the check itself, without reading any settings.
+        elif first = "health" then
+            if Array.exists isHelp arguments then
+                Choice2Of2(Print(Help.ofHealth ()))
+            else
+                Choice2Of2(
+                    refuse "tansu health" "'health' takes no arguments; `tansu cluster --check` asks any cluster"
+                )
         elif first = "completion" then
             match arguments[1..] with
             | [| "bash" | "zsh" |] -> Choice2Of2(Print(Completion.script ()))

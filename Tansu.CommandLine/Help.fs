@@ -65,6 +65,12 @@ module internal Help =
           ]
         | _ -> []
 
+    /// The text of `tansu health --help`.
+    let ofHealth () =
+        "Check whether the broker in this container, or the first on this machine, is ready.\n\n\
+         USAGE: tansu health\n\n\
+         The check needs no address and no login. The exit code is 0 if the broker is ready, and 1 if not."
+
     /// The text of `tansu completion --help`.
     let ofCompletion () =
         "Print a shell completion script for commands, flags, topics and groups.\n\n\

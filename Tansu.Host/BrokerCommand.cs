@@ -7,6 +7,7 @@ using Tansu.Broker.Runtime;
 using Tansu.Broker.Settings;
 using Tansu.Codec.Platform;
 using Tansu.CommandLine;
+using Tansu.Host.Health;
 using Tansu.Host.Http;
 using Tansu.Host.KafkaConfig;
 using Tansu.Host.Memory;
@@ -76,6 +77,7 @@ public static class BrokerCommand
         listeners.Bind(options.Listeners);
         var began = TimeProvider.System.GetUtcNow() - Stopwatch.GetElapsedTime(startedAt);
         var metrics = new BrokerMetrics(version, began, listeners.All);
+        using var health = HealthSocket.TryOpen(metrics.ProblemAsync);
         await using var metricsListener = StartMetrics(options, tls, metrics, disruptions, log);
         await using var registryPort = StartRegistry(options, tls, metrics, disruptions, log);
 

@@ -86,6 +86,9 @@ internal sealed class HostObserver(
             broker.StoreDescription,
             broker.Cluster.ClusterId,
             (long)Stopwatch.GetElapsedTime(_startedAt).TotalMilliseconds);
+
+        // Other programs wait for these lines, whatever the log's level and format.
+        Array.ForEach(tasks.ReadyLines, Console.Out.WriteLine);
     }
 
     public override void OnLeaving(bool isStopping)

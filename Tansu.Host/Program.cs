@@ -4,8 +4,10 @@ using Tansu.Codec.Platform;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Host;
+using Tansu.Host.Health;
 using Tansu.Host.KafkaConfig;
 using Tansu.Tool;
+using Tansu.Tool.KafkaTools;
 using Tansu.Tool.Perf;
 using Tansu.Tool.Records;
 using Tansu.Tool.Stores;
@@ -14,6 +16,16 @@ using Tansu.Tool.Terminal;
 var startedAt = Stopwatch.GetTimestamp();
 ThisProcess.WriteUtf8();
 var version = ProgramVersion.Text;
+if (args is ["health"])
+{
+    return await HealthSocket.CheckAsync(Console.Out).ConfigureAwait(false);
+}
+
+if (args is ["kafka-tool", not ImageStart.Tool and var tool, ..])
+{
+    return await KafkaTool.RunHereAsync(tool, args[2..], version).ConfigureAwait(false);
+}
+
 string folder;
 try
 {
@@ -36,7 +48,14 @@ KafkaImport? kafka = null;
 Command command;
 try
 {
-    command = CommandLine.ParseHere(args, version, folder, Warn, given => (kafka = new(given)).Variables);
+    var isImage = args is ["kafka-tool", ImageStart.Tool, ..];
+    if (isImage)
+    {
+        ImageStart.Prepare(args[2..]);
+    }
+
+    command = CommandLine.ParseHere(
+        isImage ? [] : args, version, folder, Warn, given => (kafka = new(given, isImage)).Variables);
 }
 catch (KafkaConfigException failure)
 {

@@ -8,6 +8,9 @@ internal sealed class AdvertisedAddresses(IReadOnlyList<BrokerAddress> bootstrap
 {
     private readonly ConcurrentDictionary<BrokerAddress, bool> _reached = [];
 
+    /// <summary>Whether all bootstrap servers are on this machine.</summary>
+    public bool IsLocal => bootstrapServers.All(IsLocalhost);
+
     /// <summary>Remembers that a broker has answered at an address.</summary>
     public void MarkReached(BrokerAddress address) => _reached[address] = true;
 

@@ -19,10 +19,17 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
     private readonly Dictionary<BrokerAddress, KafkaConnection> _connections = [];
     private readonly AdvertisedAddresses _advertised = new(options.BootstrapServers);
     private volatile ClusterMetadata? _brokers;
+    private volatile BrokerAddress? _bypassed;
     private int _closedUnserved;
 
     /// <summary>The client's settings.</summary>
     public ClientOptions Options { get; } = options;
+
+    /// <summary>
+    /// If set, the client uses a local bootstrap server in place of a lone broker's unreachable address, and reports
+    /// that once. A container's published address is often closed inside the container.
+    /// </summary>
+    public Action<string>? OnUnreachableAddress { get; set; }
 
     /// <summary>
     /// Returns a connection to any broker. The bootstrap servers are tried first, then all other known brokers.
@@ -253,11 +260,20 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
     {
         try
         {
-            return await ConnectAsync(address, cancellationToken);
+            return await (_bypassed == address ? AnyAsync(cancellationToken) : ConnectAsync(address, cancellationToken));
         }
         catch (KafkaClientException unreachable) when (unreachable is { IsRetriable: true, Error: null } && _advertised.MayBeWrong(address))
         {
-            throw _advertised.Explain(address, isOnlyBroker: _brokers?.Nodes.Count == 1, unreachable);
+            var isOnlyBroker = _brokers?.Nodes.Count == 1;
+            var explained = _advertised.Explain(address, isOnlyBroker, unreachable);
+            if (OnUnreachableAddress is null || !isOnlyBroker || !_advertised.IsLocal || _bypassed is not null)
+            {
+                throw explained;
+            }
+
+            _bypassed = address;
+            OnUnreachableAddress($"clients here cannot use this broker: {explained.Message}");
+            return await AnyAsync(cancellationToken);
         }
     }
 

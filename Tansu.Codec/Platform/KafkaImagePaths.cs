@@ -14,4 +14,24 @@ public static class KafkaImagePaths
 
     /// <summary>The configuration directory of Bitnami's image.</summary>
     public const string BitnamiConfig = "/opt/bitnami/kafka/config";
+
+    /// <summary>The files that Confluent's and Bitnami's images generate from variables.</summary>
+    public static IReadOnlyList<string> GeneratedProperties { get; } =
+        ["/etc/kafka/kafka.properties", $"{BitnamiConfig}/server.properties"];
+
+    /// <summary>The directories in which the images keep Kafka's records, the most usual first.</summary>
+    public static IReadOnlyList<string> DataDirectories { get; } =
+    [
+        "/var/lib/kafka/data", "/bitnami/kafka/data", "/kafka", "/kafka/data", "/data",
+        "/tmp/kraft-combined-logs", "/tmp/kafka-logs",
+    ];
+
+    /// <summary>Whether a path lies in another mount than the container's root.</summary>
+    public static bool IsOnVolume(string path)
+    {
+        const string Mounts = "/proc/self/mounts";
+        return File.Exists(Mounts) && File.ReadLines(Mounts).Any(line =>
+            line.Split(' ') is [_, not "/" and var mount, ..]
+            && $"{path}/".StartsWith($"{mount}/", StringComparison.Ordinal));
+    }
 }

@@ -63,6 +63,7 @@ let sections () = [
     ]
     "Monitoring",
     [
+        "health", "Check whether this container's broker is ready"
         "top", "Show the busiest clients, users and topics"
         "connections", "List client connections"
         "connections close", "Close a client connection"

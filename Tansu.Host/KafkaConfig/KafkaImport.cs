@@ -15,8 +15,10 @@ internal sealed class KafkaImport
     private readonly ListenerSpec[] _listeners = [];
 
     /// <summary>Translates the settings among a broker's variables.</summary>
+    /// <param name="given">The variables.</param>
+    /// <param name="isImage">Whether the broker stands in for Kafka in its container image.</param>
     /// <exception cref="KafkaConfigException">A setting is invalid, or is critical and has no equivalent.</exception>
-    public KafkaImport(IReadOnlyDictionary<string, string> given)
+    public KafkaImport(IReadOnlyDictionary<string, string> given, bool isImage = false)
     {
         _settings = new(given);
         if (_settings.Own(BrokerFlags.KafkaConfig)?.Trim() is not { } source)
@@ -35,7 +37,9 @@ internal sealed class KafkaImport
         }
 
         IsEnabled = true;
-        CheckDeployment();
+        Deployment.Check(_settings, isImage);
+        ReadyLines = isImage ? ImageStart.ReadyLines(_settings) : [];
+        Topics = TopicImport.Translate(_settings);
         _listeners = ListenerImport.Translate(_settings);
         if (Array.FindAll(_listeners, static one => one.HasTls) is [_, ..] withTls)
         {
@@ -60,6 +64,12 @@ internal sealed class KafkaImport
 
     /// <summary>The cluster-wide topic defaults, by the name of the topic config.</summary>
     public Dictionary<string, string> TopicDefaults { get; } = [];
+
+    /// <summary>The topics to create if they are missing.</summary>
+    public NewTopic[] Topics { get; } = [];
+
+    /// <summary>The lines to print once the broker serves clients.</summary>
+    public string[] ReadyLines { get; } = [];
 
     /// <summary>The passwords by user; null without a SASL listener.</summary>
     public Dictionary<string, string>? Users { get; }
@@ -96,40 +106,6 @@ internal sealed class KafkaImport
         }
     }
 
-    private void CheckDeployment()
-    {
-        var roles = _settings.Peek("process.roles");
-        if (roles is { Items: ["controller"] })
-        {
-            throw roles.Error("Tansu needs no controller nodes; remove this service");
-        }
-
-        if (_settings.Own(BrokerFlags.StorageEngine) is not null)
-        {
-            return;
-        }
-
-        var quorum = _settings.Peek("controller.quorum.voters")
-            ?? _settings.Peek("controller.quorum.bootstrap.servers");
-        var replicas = _settings.Peek("offsets.topic.replication.factor");
-
-        // With ZooKeeper, only the replication factor reveals the other brokers.
-        var several = quorum is { Items.Length: > 1 } ? quorum
-            : roles is { Items: ["broker"] } ? roles
-            : roles is null && replicas is { Value: not "1" } ? replicas
-            : null;
-        if (several is not null)
-        {
-            throw several.Error(
-                "this node is one of several, and each would become a separate cluster. "
-                + "Set STORAGE_ENGINE to a bucket or database that all brokers share");
-        }
-
-        Warnings.Add(
-            $"Data is stored in {Path.GetFullPath("tansu-data")}, not in Kafka's log.dirs. "
-            + "To keep it when the container is replaced, put it on a volume or set STORAGE_ENGINE");
-    }
-
     private void TranslateAuthorizer()
     {
         const string Standard =
@@ -141,13 +117,22 @@ internal sealed class KafkaImport
                 ? "false"
                 : throw authorizer.Error("custom authorizers are not supported; use StandardAuthorizer and ACLs");
         }
-        else if ((Users is not null || _settings.Peek("super.users") is not null)
-            && _settings.Peek("allow.everyone.if.no.acl.found") is null
+        else if (_settings.Use("allow.everyone.if.no.acl.found") is var everyone
+            && (Users is not null || everyone is not null || _settings.Peek("super.users") is not null)
             && (_settings.Own(flag) ?? _settings.Own(BrokerFlags.SuperUsers)
                 ?? _settings.Own(BrokerFlags.AdminUser)) is null)
         {
+            if (everyone is not null && !KafkaNames.Matches(everyone.Value, "true"))
+            {
+                Warnings.Add($"{everyone.Name} has no effect: as in Kafka, it needs authorizer.class.name");
+            }
+
             _settings.Variables[flag.Variable] = "true";
             Notes.Add("authorizer.class.name is not set, so every client has full access to resources without ACLs");
+        }
+        else
+        {
+            _settings.Set(flag, everyone);
         }
     }
 
@@ -201,26 +186,41 @@ internal sealed class KafkaImport
     private bool HasNoEffect(KafkaSetting setting)
     {
         const string Implied = "log.cleaner.enable=true *ssl.client.auth=none security.protocol=* "
-            + "principal.builder.class=org.apache.kafka.*.DefaultKafkaPrincipalBuilder "
-            + "*.sasl.server.callback.handler.class=org.apache.kafka.*.OAuthBearerValidatorCallbackHandler";
-        bool HasPrefix(string prefix) => setting.Key.StartsWith(prefix, StringComparison.Ordinal);
-        var controllers = _settings.Peek("controller.listener.names")?.Items ?? [];
-        var areListenersKnown = _listeners.Length > 0 && _settings.Own(BrokerFlags.ListenerUrl) is null;
+            + "*principal.builder.class=org.apache.kafka.*.DefaultKafkaPrincipalBuilder "
+            + "*.sasl.server.callback.handler.class=org.apache.kafka.*.OAuthBearerValidatorCallbackHandler "
+            + "*.sasl.server.callback.handler.class=org.apache.kafka.*.PlainServerCallbackHandler";
+        var (listener, key) = Split(setting);
+        var areListenersKnown = _settings.Own(BrokerFlags.ListenerUrl) is null;
         return KafkaNames.Matches($"{setting.Key}={setting.Value}", Implied)
-            || (controllers.Select(ListenerSpec.PrefixOf).Any(HasPrefix)
-                && !_listeners.Any(one => HasPrefix(one.Prefix)))
-            || (areListenersKnown && KeystorePasswords is null && (HasPrefix("ssl.") || HasPrefix("tls.")))
-            || (areListenersKnown && Users is null && HasPrefix("sasl."))
+            || (areListenersKnown && listener is null && KafkaNames.Matches(key, "listener.name.*"))
+            || (areListenersKnown && KafkaNames.Matches(key, "ssl.* tls.*")
+                && !(listener?.HasTls ?? KeystorePasswords is not null))
+            || (areListenersKnown && KafkaNames.Matches(key, "sasl.*") && !(listener?.HasSasl ?? Users is not null))
 
             // Kafka's broker ignores this setting without the prefix of a listener and a mechanism.
             || (Users is { Count: > 0 } && setting.Key == "sasl.jaas.config");
     }
 
+    /// <summary>Separates an open listener from a setting's key, and drops the SASL mechanism after it.</summary>
+    private (ListenerSpec? Listener, string Key) Split(KafkaSetting setting)
+    {
+        var key = setting.Key;
+        var listener = _listeners.Where(one => key.StartsWith(one.Prefix, StringComparison.Ordinal))
+            .MaxBy(static one => one.Prefix.Length);
+        key = key[(listener?.Prefix.Length ?? 0)..];
+        var mechanism = Array.Find(SaslImport.Mechanisms, one => key.StartsWith($"{one}.", StringComparison.Ordinal));
+        return (listener, listener is null || mechanism is null ? key : key[(mechanism.Length + 1)..]);
+    }
+
+    /// <summary>A listener's setting keeps its prefix only if <c>--listener-url</c> hides the listeners.</summary>
+    private bool IsCritical(KafkaSetting setting) => Split(setting).Key is var key
+        && (KafkaNames.IsCritical(key) || KafkaNames.Matches(key, "listener.name.*"));
+
     private void ReportRest()
     {
         var unneeded = Array.FindAll(_settings.Unused, one => KafkaNames.IsUnneeded(one.Key) || HasNoEffect(one));
         var ignored = _settings.Unused.Except(unneeded).ToList();
-        if (ignored.FindAll(static one => KafkaNames.IsCritical(one.Key)) is [_, ..] critical)
+        if (ignored.FindAll(IsCritical) is [_, ..] critical)
         {
             throw new KafkaConfigException(string.Join('\n', critical.Select(static one =>
                 $"{WithEquivalent(one)}: cannot apply this security or retention setting; replace or remove it")));

@@ -19,11 +19,14 @@ internal static class KafkaNames
 
     private const string UnneededOfListener = "*.threads *.ssl.*store.type *.ssl.endpoint.identification.algorithm";
 
-    /// <summary>Settings that decide who gets access, or how long records are kept.</summary>
+    /// <summary>The settings without which Tansu would be less safe than Kafka.</summary>
     private const string Critical =
-        "*ssl.* tls.* *sasl.* *security* *authoriz* *authentic* *acl* *principal* *jaas* super.* allow.* "
-        + "*.policy.class.name delegation.token.* config.providers* listener.name.* max.connections.* "
-        + "*retention* *cleanup* log.cleaner.enable";
+        "ssl.cipher.suites ssl.client.auth tls.client.auth ssl.enabled.protocols ssl.engine.factory.class "
+        + "ssl.keystore.key ssl.keystore.location ssl.keystore.certificate.chain ssl.truststore.certificates "
+        + "ssl.principal.mapping.rules sasl.enabled.mechanisms sasl.server.callback.handler.class "
+        + "sasl.oauthbearer.expected.audience sasl.oauthbearer.expected.issuer sasl.oauthbearer.jwks.endpoint.url "
+        + "connections.max.reauth.ms principal.builder.class create.topic.policy.class.name "
+        + "alter.config.policy.class.name config.providers log.cleaner.enable";
 
     /// <summary>Settings whose flag has the same name, with dashes.</summary>
     private const string SameName = "group.* offset* transaction* producer.* max.connections* connections.* "
@@ -40,7 +43,7 @@ internal static class KafkaNames
         // A listener's own name, such as INTER_BROKER, must not make its security settings look unneeded.
         Matches(key, "listener.name.*") ? UnneededOfListener : Unneeded);
 
-    /// <summary>Whether ignoring the setting could expose or delete data.</summary>
+    /// <summary>Whether ignoring a setting, named without a listener, could expose or delete data.</summary>
     public static bool IsCritical(string key) => Matches(key, Critical);
 
     /// <summary>Whether a text matches one of the space-separated wildcard patterns.</summary>
@@ -97,7 +100,8 @@ internal static class KafkaNames
         "log.dir" or "log.dirs" => BrokerFlags.StorageEngine.Variable,
         _ when IsUnneeded(key) => null,
         "listeners" or "listener.security.protocol.map" => BrokerFlags.ListenerUrl.Variable,
-        "advertised.listeners" or "advertised.host.name" => BrokerFlags.AdvertisedListenerUrl.Variable,
+        "advertised.listeners" or "advertised.host.name" or "advertised.port" =>
+            BrokerFlags.AdvertisedListenerUrl.Variable,
         "authorizer.class.name" => BrokerFlags.SuperUsers.Variable,
         "create.topics" => BrokerFlags.Apply.Variable,
         _ when Matches(key, "ssl.client.auth tls.client.auth") => BrokerFlags.TlsClientAuthentication.Variable,

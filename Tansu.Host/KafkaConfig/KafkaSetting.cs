@@ -15,6 +15,13 @@ internal sealed class KafkaSetting(string name, string key, string value)
     /// <summary>The value.</summary>
     public string Value { get; } = value.Trim();
 
+    /// <summary>Whether the setting is a variable, which an image writes into a properties file.</summary>
+    public bool IsVariable => name.StartsWith(KafkaSettings.Prefix, StringComparison.Ordinal);
+
+    /// <summary>Whether the setting is a variable as Apache's and Confluent's images spell it.</summary>
+    public bool IsPlainVariable =>
+        IsVariable && !name.StartsWith(KafkaSettings.BitnamiPrefix, StringComparison.Ordinal);
+
     /// <summary>The elements of a comma-separated value.</summary>
     public string[] Items => Value.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
 

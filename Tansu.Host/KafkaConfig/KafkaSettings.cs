@@ -8,8 +8,8 @@ namespace Tansu.Host.KafkaConfig;
 /// <summary>Kafka's settings and their translation. Tracks the used ones, so that none is dropped silently.</summary>
 internal sealed class KafkaSettings
 {
-    private const string Prefix = "KAFKA_";
-    private const string BitnamiPrefix = "KAFKA_CFG_";
+    public const string Prefix = "KAFKA_";
+    public const string BitnamiPrefix = "KAFKA_CFG_";
 
     private readonly IReadOnlyDictionary<string, string> _given;
     private readonly Dictionary<string, KafkaSetting> _settings = [];

@@ -1,5 +1,6 @@
 using Tansu.CommandLine;
 using Tansu.Tool.Connecting;
+using Tansu.Tool.KafkaTools;
 
 namespace Tansu.Host.KafkaConfig;
 
@@ -12,14 +13,26 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
     private const string UserPrefix = "user_";
     private const string ServerSection = "KafkaServer";
 
-    private static readonly string[] Mechanisms = ["plain", "scram.sha.256", "scram.sha.512", "oauthbearer"];
+    /// <summary>The mechanisms as they appear in the key of a setting.</summary>
+    public static readonly string[] Mechanisms = ["plain", "scram.sha.256", "scram.sha.512", "oauthbearer"];
 
     /// <summary>Sets the SASL flags, and returns the passwords by user.</summary>
     public Dictionary<string, string> Translate()
     {
         var enabled = settings.UseShared(listeners, "sasl.enabled.mechanisms");
-        settings.Set(BrokerFlags.SaslMechanisms, enabled);
-        var file = ReadFile();
+        var supported = enabled?.Items.Where(static one => !KafkaNames.Matches(one, "GSSAPI")).ToArray() ?? [];
+        var dropsKerberos = supported.Length > 0 && supported.Length < enabled!.Items.Length;
+        settings.Set(BrokerFlags.SaslMechanisms, enabled, dropsKerberos ? string.Join(',', supported) : null);
+        if (dropsKerberos)
+        {
+            settings.Warnings.Add($"{enabled!.Name}: GSSAPI is not supported, so Kerberos clients cannot authenticate");
+        }
+
+        var hasPlain = (settings.Own(BrokerFlags.SaslMechanisms) ?? enabled?.Value) is not { } mechanisms
+            || mechanisms.Contains("PLAIN", StringComparison.OrdinalIgnoreCase);
+
+        // Kafka opens the file only for a mechanism without a property, and only PLAIN has users in it.
+        var file = ReadFile(isNeeded: hasPlain && !Array.TrueForAll(listeners, one => PlainOf(one) is not null));
         var users = UsersOf(listeners[0], file);
         if (Array.Find(listeners, one => !UsersOf(one, file).ToHashSet().SetEquals(users)) is { } other)
         {
@@ -29,8 +42,7 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
         }
 
         // Kafka accepts these users only with PLAIN, but stored users could also authenticate with SCRAM.
-        if (users.Count > 0 && (settings.Own(BrokerFlags.SaslMechanisms) ?? enabled?.Value) is { } mechanisms
-            && !mechanisms.Contains("PLAIN", StringComparison.OrdinalIgnoreCase))
+        if (users.Count > 0 && !hasPlain)
         {
             settings.Warnings.Add("The JAAS users of PlainLoginModule are not created, because PLAIN is not enabled");
             users.Clear();
@@ -50,8 +62,27 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
             }
         }
 
+        AddFormattedUsers(users);
         return users;
     }
+
+    /// <summary>Adds the users of <c>kafka-storage format --add-scram</c>, one per line.</summary>
+    private void AddFormattedUsers(Dictionary<string, string> users)
+    {
+        var added = settings.Use("add.scram");
+        foreach (var line in added?.Value.Split('\n') ?? [])
+        {
+            var options = ConfigList.Parse(line) is [var (_, value)] ? ConfigList.OptionsOf(value) : [];
+            if (!options.TryGetValue("name", out var name) || !options.TryGetValue("password", out var password))
+            {
+                throw added!.Error("expected --add-scram SCRAM-SHA-512=[name=NAME,password=PASSWORD]");
+            }
+
+            users[name] = password;
+        }
+    }
+
+    private KafkaSetting? PlainOf(ListenerSpec listener) => settings.Peek($"{listener.Prefix}plain.sasl.jaas.config");
 
     private static string[] Split(KafkaSetting? list) =>
         list?.Value.Split([',', ';', ' '], StringSplitOptions.RemoveEmptyEntries) ?? [];
@@ -60,9 +91,10 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
     {
         try
         {
-            // The images write variables into a properties file, where a backslash continues a line.
+            // The images write variables into a properties file, so its escapes apply.
+            var line = setting.Value.ReplaceLineEndings("\n").Replace("\\\n", " ", StringComparison.Ordinal);
             return JaasEntry.Parse(
-                setting.Value.ReplaceLineEndings("\n").Replace("\\\n", " ", StringComparison.Ordinal));
+                setting.IsVariable ? JavaProperties.Parse($"_={line.Replace('\n', ' ')}")["_"] : setting.Value);
         }
         catch (FormatException failure)
         {
@@ -70,14 +102,14 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
         }
     }
 
-    private ILookup<string, JaasEntry> ReadFile()
+    private ILookup<string, JaasEntry> ReadFile(bool isNeeded)
     {
         var option = settings.Peek("opts")?.Value.Split()
             .LastOrDefault(static one => one.StartsWith(FileOption, StringComparison.Ordinal));
         var (source, path) = option is null
             ? ("JAAS", settings.BitnamiFile("kafka_jaas.conf"))
             : (settings.Use("opts")!.Name, option[FileOption.Length..].Trim('=', '"', '\''));
-        return (path is null ? [] : KafkaSettings.ReadFile(source, path, JaasEntry.ParseFile))
+        return (path is null || !isNeeded ? [] : KafkaSettings.ReadFile(source, path, JaasEntry.ParseFile))
             .ToLookup(static one => one.Section, static one => one.Entry, StringComparer.OrdinalIgnoreCase);
     }
 
@@ -87,7 +119,11 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
         var inline = Mechanisms.Select(mechanism => settings.Use($"{listener.Prefix}{mechanism}.sasl.jaas.config"))
             .OfType<KafkaSetting>().Select(Parse).ToList();
         var section = $"{listener.Name}.{ServerSection}";
-        var entries = inline.Concat(file[file.Contains(section) ? section : ServerSection]);
+        var ofFile = file[file.Contains(section) ? section : ServerSection].ToList();
+
+        // A section may have further modules, such as Kerberos, for mechanisms that are not in use.
+        var entries = inline.Concat(
+            ofFile.FindAll(static one => one.Module == "PlainLoginModule") is [_, ..] plain ? plain : ofFile);
         var users = new Dictionary<string, string>();
         foreach (var entry in entries.DistinctBy(static one => one.Module))
         {

@@ -1,6 +1,7 @@
 using System.Text;
 using Tansu.Broker.Core;
 using Tansu.Broker.Login;
+using Tansu.Broker.Requests;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.KafkaConfig;
@@ -14,7 +15,7 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
 {
     private readonly StartupChanges _changes = new(broker, BrokerFlags.KafkaConfig.Name, first);
 
-    /// <summary>Stores the topic defaults and the users.</summary>
+    /// <summary>Stores the topic defaults, the users and the topics.</summary>
     public async Task StoreAsync()
     {
         WarnOfLeftovers();
@@ -25,6 +26,24 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
         }
 
         await _changes.RecordAsync();
+        await CreateTopicsAsync();
+    }
+
+    /// <summary>Like the script of the images that have this setting, warns of a topic that is rejected.</summary>
+    private async Task CreateTopicsAsync()
+    {
+        var missing = Array.FindAll(import.Topics, topic => broker.Topics.Find(topic.Name) is null);
+        if (missing.Length > 0)
+        {
+            var judged = await _changes.SubmitAsync(CatalogCommand.NewCreateTopics(missing, false));
+            foreach (var (topic, reply) in missing.Zip(((CatalogReply.TopicsJudged)judged).replies))
+            {
+                if (reply is TopicReply.TopicRefused { refusal: { IsTopicAlreadyExists: false } refusal })
+                {
+                    broker.Log.Warning("Cannot create topic {Topic}: {Reason:l}", topic.Name, Errors.Describe(refusal));
+                }
+            }
+        }
     }
 
     private static string BrokerNameOf(string config) => TopicConfig.tryFind(config)!.Value.BrokerSynonym!;

@@ -13,6 +13,9 @@ internal sealed class StartupTasks(ClusterFile? file, KafkaImport? kafka)
     private CatalogState? _first;
     private bool _isDone = file is null && kafka is not { IsEnabled: true };
 
+    /// <inheritdoc cref="KafkaImport.ReadyLines"/>
+    public string[] ReadyLines => kafka?.ReadyLines ?? [];
+
     /// <summary>Reads <c>--apply</c>, so that an invalid file stops the broker before it opens the store.</summary>
     public static ClusterFile? ReadFile(BrokerOptions options) =>
         options.Get(BrokerFlags.Apply) is { } path ? ClusterFile.Read(BrokerFlags.Apply.Name, path) : null;

@@ -32,6 +32,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
 
     private async Task ShowAsync(bool failsOnProblem, CancellationToken cancellationToken)
     {
+        client.OnUnreachableAddress = failsOnProblem ? null : output.Notice;
         var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken);
         var partitions = metadata.Topics.Values.SelectMany(topic => topic.Partitions).ToArray();
         var features = await _admin.AnyFeaturesAsync(cancellationToken);

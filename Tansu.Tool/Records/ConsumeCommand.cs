@@ -23,6 +23,9 @@ internal sealed class ConsumeCommand(
     private RecordPrinter? _printer;
     private long _left = task.Count < 0 ? long.MaxValue : task.Count;
 
+    /// <summary>Called after each record.</summary>
+    public Action? OnPrinted { get; init; }
+
     /// <summary>Prints records until the end, or until it is cancelled.</summary>
     /// <exception cref="KafkaClientException">The topic cannot be read.</exception>
     /// <exception cref="IOException">Standard output is closed, or its disk is full.</exception>
@@ -260,6 +263,7 @@ internal sealed class ConsumeCommand(
                 }
 
                 _printer!.Print(batch.Partition, record);
+                OnPrinted?.Invoke();
                 next = record.Offset + 1;
                 if (--_left == 0)
                 {

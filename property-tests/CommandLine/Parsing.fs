@@ -407,7 +407,7 @@ let commands () =
     | Print text ->
         Regex.Matches(text, @"(?m)^ {4}([a-z-]+( [a-z-]+)?) {2,}\S")
         |> Seq.map _.Groups[1].Value
-        |> Seq.filter (fun command -> command <> "version" && command <> "completion")
+        |> Seq.filter (fun command -> not (List.contains command [ "version"; "completion"; "health" ]))
         |> List.ofSeq
     | other -> failtest $"{other}"
 

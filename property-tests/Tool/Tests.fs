@@ -49,6 +49,7 @@ let tests =
                 Copying.tests
                 ClusterFiles.tests
                 Layer.slow KafkaImages.tests
+                Layer.slow KafkaTools.tests
             ]
         )
     ]

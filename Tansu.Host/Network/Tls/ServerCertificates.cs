@@ -69,6 +69,7 @@ internal sealed class ServerCertificates : IDisposable
         var loaded = files.Load();
         foreach (var one in loaded)
         {
+            TrialHandshake.Require(one);
             if (one.Expired is { } expired)
             {
                 log.Warning("The TLS certificate has expired, and clients will reject it: {Certificate:l}", expired);

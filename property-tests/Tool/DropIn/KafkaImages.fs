@@ -193,6 +193,26 @@ let tests =
             (createWith [ "truststore" ] 1).Error |> has [ "certificate" ]
             createWith [ "truststore"; "keystore" ] 0 |> ignore
 
+        testCase "a certificate that no handshake can use stops the start"
+        <| fun () ->
+            use scratch = new Scratch()
+            Machine.need "openssl"
+
+            let request =
+                "req -x509 -newkey rsa:512 -nodes -subj /CN=weak -keyout key.pem -out certificate.pem"
+
+            Expect.equal
+                (runBy [ "openssl" ] scratch.Path [] (List.ofArray (request.Split ' '))).Result.exitCode
+                0
+                request
+
+            let flags =
+                "--listener-url tls://127.0.0.1:0 --tls-certificate certificate.pem --tls-key key.pem"
+
+            let ended = (run scratch.Path [] (List.ofArray (flags.Split ' '))).Result
+            Expect.notEqual ended.exitCode 0 "the exit code"
+            ended.output + ended.error |> has [ "certificate.pem"; "at least 2048 bits" ]
+
         testCase "Bitnami, SASL_SSL: a mounted JKS keystore, and users from variables"
         <| fun () ->
             use scratch = new Scratch()

@@ -15,6 +15,8 @@ let private kafka = variables "KAFKA_"
 let private import given =
     KafkaImport(Map(("KAFKA_CONFIG", "env") :: given))
 
+let private machine = ListenerImport.MachineName()
+
 let private twoWithSasl =
     kafka "LISTENERS=A://:1,B_C://:2 LISTENER_SECURITY_PROTOCOL_MAP=A:SASL_PLAINTEXT,B_C:SASL_PLAINTEXT"
 
@@ -34,20 +36,20 @@ let private rejected = [
             [], "CREATE_TOPIC_POLICY_CLASS_NAME=com.example.Policy"
             [], "CONFIG_PROVIDERS=file"
             [], "LOG_CLEANER_ENABLE=false"
-            [], "LOG_RETENTION_DAYS=30"
             [], "LOG_RETENTION_HOURS=9223372036854775807"
             [], "LOG_RETENTION_MS=forever"
             [], "LOG_RETENTION_HOURS=0"
             [], "NUM_PARTITIONS=0"
             [], "CONFIG={\"password\":\"a-secret\"}"
-            [], "LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SASL_PLAINTEXT"
+            [ "LISTENER_URL", "tcp://127.0.0.1:0" ], "LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SASL_PLAINTEXT"
             kafka "ZOOKEEPER_CONNECT=z:1", "OFFSETS_TOPIC_REPLICATION_FACTOR=3"
+            kafka "ZOOKEEPER_CONNECT=z:1", "DEFAULT_REPLICATION_FACTOR=2"
             interBroker, "LISTENER_NAME_INTER__BROKER_SSL_CLIENT_AUTH=required"
             [], "LISTENERS=INSIDE://:9092"
             [], "LISTENERS=localhost"
             [], "PROCESS_ROLES=controller"
             [], "CONTROLLER_QUORUM_VOTERS=1@a:1,2@b:1"
-            [], "SSL_KEYSTORE_PASSWORD=a-secret"
+            [], "CREATE_TOPICS=a:many"
             [ "LISTENER_URL", "tcp://127.0.0.1:0" ], "LISTENERS=SASL_PLAINTEXT://:1"
             twoWithSasl, "ADVERTISED_LISTENERS=D://d:1"
             twoWithSasl, "SASL_ENABLED_MECHANISMS=GSSAPI"
@@ -99,7 +101,15 @@ let tests =
                     apache "PLAINTEXT" "H" "I",
                     "H=tcp://[::]:9092,I=tcp://[::]:19092",
                     "H=tcp://localhost:9092,I=tcp://broker:19092"
-                    bitnami "PLAINTEXT", "PLAINTEXT=tcp://[::]:9092", $"PLAINTEXT=tcp://{Net.Dns.GetHostName()}:9092"
+                    bitnami "PLAINTEXT", "PLAINTEXT=tcp://[::]:9092", $"PLAINTEXT=tcp://{machine}:9092"
+                    kafka "ZOOKEEPER_CONNECT=z:1", "PLAINTEXT=tcp://[::]:9092", $"PLAINTEXT=tcp://{machine}:9092"
+                    kafka "ADVERTISED_HOST_NAME=k ADVERTISED_PORT=1", "PLAINTEXT=tcp://[::]:9092", "PLAINTEXT=tcp://k:1"
+                    kafka "LISTENERS=PLAINTEXT://0.0.0.0:1,CONTROLLER://:2",
+                    "PLAINTEXT=tcp://[::]:1",
+                    $"PLAINTEXT=tcp://{machine}:1"
+                    kafka "LISTENERS=SSL://:2,PLAINTEXT://127.0.0.1:1 NODE_ID=1 CONTROLLER_QUORUM_VOTERS=1@k:2",
+                    "PLAINTEXT=tcp://127.0.0.1:1",
+                    "PLAINTEXT=tcp://127.0.0.1:1"
                     kafka "ZOOKEEPER_CONNECT=z:1 ADVERTISED_LISTENERS=PLAINTEXT://k:1",
                     "PLAINTEXT=tcp://[::]:1",
                     "PLAINTEXT=tcp://k:1"
@@ -156,6 +166,29 @@ let tests =
 
             String.concat "\n" found.Warnings
             |> has [ "PLAIN is not enabled"; "CLIENT_AUTH has no effect" ]
+
+        testCase "settings that Kafka ignores, and brokers that may be several, cause warnings"
+        <| fun () ->
+            for given, warning in
+                [
+                    "LOG_RETENTION_DAYS=30", "ignored: KAFKA_LOG_RETENTION_DAYS"
+                    "ALLOW_EVERYONE_IF_NO_ACL_FOUND=false", "it needs authorizer.class.name"
+                    "ZOOKEEPER_CONNECT=z:1 OFFSETS_TOPIC_REPLICATION_FACTOR=1", "separate cluster"
+                ] do
+                String.concat "\n" (import (kafka given)).Warnings |> has [ warning ]
+
+            let unauthorized = import (kafka "ALLOW_EVERYONE_IF_NO_ACL_FOUND=false")
+            Expect.equal unauthorized.Variables["ALLOW_EVERYONE_IF_NO_ACL_FOUND"] "true" "access"
+
+        testCase "a JAAS property may have escapes, and then a missing JAAS file is never opened"
+        <| fun () ->
+            let options = "user_a=\\\"x\\=y\\\""
+
+            let unused =
+                kafka "OPTS=-Djava.security.auth.login.config=missing.conf SASL_ENABLED_MECHANISMS=PLAIN"
+
+            let found = import (jaas "A" options :: jaas "B__C" options :: unused @ twoWithSasl)
+            Expect.sequenceEqual found.Users (Map [ "a", "x=y" ]) "users"
 
         testCase "harmless tuning does not stop the start"
         <| fun () ->

@@ -1,0 +1,87 @@
+using System.Text.RegularExpressions;
+using Tansu.Client;
+using Tansu.Codec.Text;
+using Tansu.CommandLine;
+using Tansu.Tool.Connecting;
+
+namespace Tansu.Tool.KafkaTools;
+
+/// <summary>The streams of a Kafka tool's front end, and its way to the cluster.</summary>
+internal sealed partial record ToolContext(
+    Stream Input, Stream Output, TextWriter Errors, string Version, CancellationToken Stop)
+{
+    /// <summary>The flags with which the tools select a cluster.</summary>
+    public const string ClusterFlags = "bootstrap-server command-config zookeeper";
+
+    /// <summary>Kafka's <c>default.api.timeout.ms</c>. Init containers rely on that wait for the broker.</summary>
+    public static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(60);
+
+    private static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>Writes a line to standard output.</summary>
+    public void Line(string text) =>
+        Output.Write(System.Text.Encoding.UTF8.GetBytes($"{ControlCharacters.EscapeLines(text)}\n"));
+
+    /// <summary>Writes a line to standard error.</summary>
+    public void Warn(string text) => Errors.WriteLine(ControlCharacters.EscapeLine(text));
+
+    /// <summary>Reads a command line of `tansu`, with the cluster that a tool's flags select.</summary>
+    /// <exception cref="ToolUsageException">The flags select no cluster, or `tansu` rejects a value.</exception>
+    public Command.UseCluster Parse(ToolFlags flags, params string[] command)
+    {
+        var servers = flags.Find("bootstrap-server", "broker-list", "b");
+        if (servers is null && flags.Find("zookeeper", "z") is not null)
+        {
+            servers = "localhost:9092";
+            Warn($"note: Tansu has no ZooKeeper, so this tool uses {servers}; select a broker with --bootstrap-server");
+        }
+
+        var file = flags.Find("command-config", "producer.config", "consumer.config", "config-file", "c");
+        string[] arguments =
+        [
+            .. command,
+            $"--bootstrap-server={Scheme().Replace(servers ?? flags.Require("bootstrap-server"), "")}",
+            .. file is null ? [] : new[] { $"--command-config={file}" },
+        ];
+        return CommandLine.CommandLine.Parse(arguments, Version, static _ => null, null) switch
+        {
+            Command.UseCluster use => use,
+            Command.Refuse refusal => throw new ToolUsageException(refusal.text),
+            _ => throw new ToolUsageException("the arguments ask for no request"),
+        };
+    }
+
+    /// <summary>Connects to the cluster that a tool's flags select, and waits for a broker that is starting.</summary>
+    /// <exception cref="KafkaClientException">No broker has responded in time, or one rejects the client.</exception>
+    public Task<KafkaClient> ConnectAsync(ToolFlags flags, TimeSpan? timeout = null) =>
+        ConnectAsync(Parse(flags, "topic", "list").settings, timeout ?? DefaultTimeout);
+
+    /// <inheritdoc cref="ConnectAsync(ToolFlags, TimeSpan?)"/>
+    public async Task<KafkaClient> ConnectAsync(ClientSettings settings, TimeSpan timeout)
+    {
+        var client = Clients.ClientOf(settings, Version);
+        client.OnUnreachableAddress = notice => Warn($"note: {notice}");
+        var clock = client.Options.TimeProvider;
+        for (var begun = clock.GetTimestamp(); ; await Task.Delay(Backoff, clock, Stop))
+        {
+            try
+            {
+                await client.MetadataAsync([], Stop);
+                return client;
+            }
+            catch (KafkaClientException failure)
+            {
+                var isAway = failure.IsRetriable || failure.InnerException is KafkaClientException { IsRetriable: true };
+                if (!isAway || clock.GetElapsedTime(begun) >= timeout)
+                {
+                    await client.DisposeAsync();
+                    throw;
+                }
+            }
+        }
+    }
+
+    /// <summary>Kafka's clients ignore a listener's name before an address.</summary>
+    [GeneratedRegex(@"[\w.-]+://")]
+    private static partial Regex Scheme();
+}

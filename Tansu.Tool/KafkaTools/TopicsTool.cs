@@ -1,0 +1,142 @@
+using System.Text.RegularExpressions;
+using Tansu.Client;
+using Tansu.Codec;
+using Tansu.Codec.Messages;
+using Topic = Tansu.Codec.Messages.MetadataResponse.MetadataResponseTopic;
+
+namespace Tansu.Tool.KafkaTools;
+
+/// <summary>Runs <c>kafka-topics</c>.</summary>
+internal sealed class TopicsTool(string[] arguments, ToolContext context)
+{
+    private const sbyte DefaultSource = 5;
+
+    private static readonly string[] Actions = ["list", "create", "describe", "alter", "delete"];
+
+    private readonly ToolFlags _flags = new(
+        arguments,
+        $"{ToolContext.ClusterFlags} topic partitions replication-factor config",
+        $"{string.Join(' ', Actions)} if-exists if-not-exists exclude-internal");
+
+    /// <summary>Runs the action, and returns the exit code. As in Kafka, a failure goes to standard output.</summary>
+    public async Task<int> RunAsync()
+    {
+        if (Array.FindAll(Actions, _flags.Has) is not [var action])
+        {
+            throw new ToolUsageException("expected one of --list, --create, --describe, --alter and --delete");
+        }
+
+        var name = action is "list" or "describe" ? _flags.Find("topic") : _flags.Require("topic");
+        try
+        {
+            await using var client = await context.ConnectAsync(_flags);
+            await (action == "create" ? CreateAsync(new(client), name!) : ActOnMatchesAsync(client, action, name));
+            return 0;
+        }
+        catch (KafkaClientException failure)
+        {
+            context.Line($"Error while executing topic command : {failure.Error?.Message ?? failure.Message}");
+            return 1;
+        }
+    }
+
+    private static void Require(Outcome<string>[] outcomes)
+    {
+        if (KafkaError.First(outcomes, static one => one.Error) is { } error)
+        {
+            throw new KafkaClientException(error);
+        }
+    }
+
+    /// <summary>Kafka takes the topic as a regular expression, in which commas separate alternatives.</summary>
+    private static Regex PatternOf(string? name)
+    {
+        try
+        {
+            var pattern = name?.Replace(',', '|').Replace(" ", "", StringComparison.Ordinal).Trim('"', '\'');
+            return new Regex($"^(?:{pattern ?? ".*"})$", RegexOptions.None, TimeSpan.FromSeconds(1));
+        }
+        catch (ArgumentException)
+        {
+            throw new ToolUsageException("--topic is not a valid regular expression");
+        }
+    }
+
+    private async Task CreateAsync(KafkaAdmin admin, string name)
+    {
+        var topic = new CreateTopicsRequest.CreatableTopic
+        {
+            Name = name,
+            NumPartitions = _flags.Number("partitions") ?? -1,
+            ReplicationFactor = short.CreateSaturating(_flags.Number("replication-factor") ?? -1),
+            Configs =
+            [
+                .. _flags.Pairs("config").Select(static one =>
+                    new CreateTopicsRequest.CreatableTopicConfig { Name = one.Key, Value = one.Value.Trim() }),
+            ],
+        };
+        var outcomes = await admin.CreateTopicsAsync([topic], context.Stop);
+        if (outcomes[0].Error?.Code != ErrorCode.TopicAlreadyExists)
+        {
+            Require(outcomes);
+            context.Line($"Created topic {name}.");
+        }
+        else if (!_flags.Has("if-not-exists"))
+        {
+            throw new KafkaClientException($"Topic '{name}' already exists.", isRetriable: false);
+        }
+    }
+
+    private async Task ActOnMatchesAsync(KafkaClient client, string action, string? name)
+    {
+        var (admin, pattern) = (new KafkaAdmin(client), PatternOf(name));
+        var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), context.Stop);
+        var topics = metadata.Topics.Values
+            .Where(topic => pattern.IsMatch(topic.Name!) && !(topic.IsInternal && _flags.Has("exclude-internal")))
+            .OrderBy(static topic => topic.Name, StringComparer.Ordinal).ToArray();
+        var names = Array.ConvertAll(topics, static topic => topic.Name!);
+        if (action == "list")
+        {
+            context.Line(string.Join('\n', names));
+        }
+        else if (names.Length == 0 && name is not null && !_flags.Has("if-exists"))
+        {
+            throw new KafkaClientException($"Topic '{name}' does not exist as expected", isRetriable: false);
+        }
+        else if (action == "delete")
+        {
+            Require(await admin.DeleteTopicsAsync(names, context.Stop));
+        }
+        else if (action == "alter")
+        {
+            var count = _flags.Has("config") ? null : _flags.Number("partitions");
+            Require(await admin.CreatePartitionsAsync(
+                names, count ?? throw new ToolUsageException("--alter takes only --partitions"), context.Stop));
+        }
+        else
+        {
+            foreach (var topic in topics)
+            {
+                await DescribeAsync(admin, topic);
+            }
+        }
+    }
+
+    private async Task DescribeAsync(KafkaAdmin admin, Topic topic)
+    {
+        var configs = (await admin.DescribeConfigsAsync(ConfigResourceType.Topic, topic.Name!, context.Stop))
+            .Where(static config => config.ConfigSource != DefaultSource)
+            .Select(static config => $"{config.Name}={config.Value}");
+        context.Line(
+            $"Topic: {topic.Name}\tTopicId: {KafkaUuid.ToText(topic.TopicId)}\tPartitionCount: {topic.Partitions.Length}"
+            + $"\tReplicationFactor: {topic.Partitions.FirstOrDefault()?.ReplicaNodes.Length}"
+            + $"\tConfigs: {string.Join(',', configs)}");
+        foreach (var partition in topic.Partitions.OrderBy(static one => one.PartitionIndex))
+        {
+            context.Line(
+                $"\tTopic: {topic.Name}\tPartition: {partition.PartitionIndex}\tLeader: {partition.LeaderId}"
+                + $"\tReplicas: {string.Join(',', partition.ReplicaNodes)}\tIsr: {string.Join(',', partition.IsrNodes)}"
+                + "\tElr: \tLastKnownElr: ");
+        }
+    }
+}
