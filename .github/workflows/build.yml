@@ -146,7 +146,7 @@ jobs:
           PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
         run: |
           version="${GITHUB_REF_NAME#v}"
-          image="$REGISTRY/tansu:$version"
+          image="$REGISTRY/tansu:$version" kafka="$REGISTRY/tansu-for-apache-kafka"
           docker login "${REGISTRY%%/*}" --username "$LOGIN" --password-stdin <<<"$PASSWORD"
           helm registry login "${REGISTRY%%/*}" --username "$LOGIN" --password-stdin <<<"$PASSWORD"
           for processor in x64 arm64; do
@@ -156,7 +156,11 @@ jobs:
             docker load --input "tansu-$version-image-$processor.tar"
             docker tag "tansu:$version" "$image-$processor"
             docker push "$image-$processor"
+            docker load --input "tansu-kafka-$version-image-$processor.tar"
+            docker tag "tansu-for-apache-kafka:$version" "$kafka:$version-$processor"
+            docker push "$kafka:$version-$processor"
           done
+          docker buildx imagetools create --tag "$kafka:$version" --tag "$kafka:8.0.0" "$kafka:$version-"{x64,arm64}
           docker buildx imagetools create --tag "$image" "$image-x64" "$image-arm64"
           helm push "tansu-$version.tgz" "oci://$REGISTRY/charts"
       - name: Publish the release

@@ -10,11 +10,11 @@ open Tansu.PropertyTests
 /// Path of the program, which is published when the first test needs it.
 let program = lazy (Machine.nativeProgram ())
 
-/// Returns the argument of an instruction in the Dockerfile.
+/// Returns the argument of an instruction in the Dockerfile's last stage.
 let private image (instruction: string) =
     File.ReadLines(Path.Combine(Machine.repository, "Dockerfile"))
     |> Seq.filter (fun line -> line.StartsWith(instruction + " ", StringComparison.Ordinal))
-    |> Seq.exactlyOne
+    |> Seq.last
     |> fun line -> line.Substring(instruction.Length + 1)
 
 let private user = image "USER"

@@ -24,6 +24,7 @@ let tests =
                 Packages.Portable.tests
                 Packages.Debian.tests
                 Hosts.Containers.tests
+                Hosts.KafkaImage.tests
                 Chart.Releases.tests
             ]
         ]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|seaweedfs|spark|strace|clang-format|debootstrap|podman|debian-SUITE`.
+#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|testcontainers|seaweedfs|spark|strace|clang-format|debootstrap|podman|debian-SUITE`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet into this clone.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
@@ -97,6 +97,7 @@ moto) conda moto moto=5 ;;
 kafkajs) modules ../clients ;;
 confluent) modules ../clients/confluent ;;
 azurite) modules azurite ;;
+testcontainers) modules ../Images/kafka ;;
 eslint) modules ../Lint/eslint ;;
 chromium)
     packages chromium chromium fonts-liberation

@@ -14,7 +14,7 @@ open Tansu.PropertyTests.Stores
 let private servers = $"{Machine.repository}/property-tests/servers"
 
 /// Runs commands beside a private Podman. Unless `environment` says otherwise, they get their own network.
-let private withPodman (scratch: Scratch) environment (commands: string) =
+let withPodman (scratch: Scratch) environment (commands: string) =
     Machine.need "podman"
     bashBy [ $"{servers}/containers.sh" ] scratch.Path environment commands
 
@@ -195,6 +195,7 @@ let private strictImage =
                         ready
                         echo hello | podman exec --interactive broker /tansu cat produce greetings >&2
                         podman exec broker /tansu cat consume greetings
+                        podman healthcheck run broker >&2
                         podman exec broker /tansu verify-store ./verified --rounds 2 >&2
                         podman exec broker /tansu backup ./tansu-data ./backup --execute >&2
                         podman exec broker /tansu check ./backup >&2

@@ -18,6 +18,7 @@ let private packagesOf (processors: string list) =
         $"Tansu.{version}.nupkg"
         $"Tansu.any.{version}.nupkg"
         $"Tansu.Testing.{version}.nupkg"
+        kafkaImage own
 
         for processor in processors do
             tarball processor
@@ -47,6 +48,7 @@ let tests =
                 [
                     $"tar -xOf {tarball own} tansu-{version}-linux-{own}/{notices}"
                     $"tar -xOf {image own} layer.tar | tar -xO usr/share/doc/tansu/{notices}"
+                    $"tar -xOf {kafkaImage own} layer.tar | tar -xO ./usr/share/doc/tansu/{notices}"
                     $"dpkg-deb --fsys-tarfile {deb own} | tar -xO ./usr/share/doc/tansu/{notices}"
                 ] do
                 bash folder $"{extract} | cmp - ../{notices}" |> ignore
@@ -67,8 +69,19 @@ let tests =
             |> ignore
 
             let ended = publish scratch []
-            Expect.equal (ended.exitCode, ended.error) (0, "") "nothing is left out"
-            Expect.equal (summed folder) (packagesOf [ own; other ]) "packages"
+            // APT has the other processor's shell only after `dpkg --add-architecture`.
+            let hasShell = File.Exists $"{folder}/{kafkaImage other}"
+            Expect.equal ended.exitCode 0 ended.error
+
+            Expect.isMatch
+                ended.error
+                (if hasShell then
+                     "^$"
+                 else
+                     $"^.*the Kafka image for {other}.*$")
+                "left out"
+
+            Expect.equal (summed folder - set [ kafkaImage other ]) (packagesOf [ own; other ]) "packages"
             Expect.equal (sh $"tar -xOf {tarball other} --wildcards '*/tansu'") "other" "the tarball"
             Expect.equal (sh $"tar -xOf {image other} layer.tar | tar -xO tansu") "other" "the image"
             Expect.equal (sh $"dpkg-deb --fsys-tarfile {deb other} | tar -xO ./usr/bin/tansu") "other" "Debian's"

@@ -38,6 +38,9 @@ let tarball (processor: string) =
 let image (processor: string) =
     $"tansu-{version}-image-{processor}.tar"
 
+let kafkaImage (processor: string) =
+    $"tansu-kafka-{version}-image-{processor}.tar"
+
 let deb (processor: string) =
     $"tansu_{version}_{architecture processor}.deb"
 
