@@ -148,4 +148,12 @@ type FaultyStore(scheduler: Scheduler, findings: Findings, isActive: FaultKind -
         hasRolledBack <- true
         bucket.Restore backup
 
+    /// Accepts the loss of entries, as an operator does when brokers reject a log that ends before its recorded end.
+    member _.AcceptLoss() =
+        bucket.Restore(
+            bucket.List ""
+            |> Seq.filter (fun one -> not (one.Key.StartsWith "marks/shard"))
+            |> List.ofSeq
+        )
+
     member _.HasRolledBack = hasRolledBack

@@ -299,6 +299,15 @@ type internal Node(bed: Testbed, number: int) =
                 with failure when mayExit failure ->
                     note $"exits: {failure.Message}"
                     bed.Findings.Count "brokers that exit"
+
+                    // A frozen broker may record a log's end after the rollback, which proves the loss to all.
+                    if
+                        bed.Store.HasRolledBack
+                        && not (has InstantRollback)
+                        && failure.Message.Contains "had reached"
+                    then
+                        bed.Store.AcceptLoss()
+
                     bed.Spawn(bed.Director, restart) |> ignore
             }
 
