@@ -22,7 +22,11 @@ internal static partial class SweepRules
         var putMs = TimedS3.PutMs * (workload.IsIdempotent ? 2 : 1);
         var lingerMs = workload.Number("linger.ms");
         var transactionMs = workload["delivery"] == "transactions" ? 1000 : 0;
-        var isSlowSender = workload["delivery"] == "sync" && run.RecordsPerSecond < 0.8 * Offered(workload);
+
+        // A sender that waits gets no advice on a fast store. There it only has to beat its limit on a slow one.
+        var enough = workload["store"] == "s3" ? double.MaxValue : workload.Producers / RoundSeconds;
+        var wanted = Math.Min(Offered(workload), enough);
+        var isSlowSender = workload["delivery"] == "sync" && run.RecordsPerSecond < 0.8 * wanted;
         double[] shares =
         [
             run.P50 / ((4 * putMs) + lingerMs), run.P99 / ((12 * putMs) + lingerMs),

@@ -59,7 +59,10 @@ internal sealed class Workload
 
     /// <summary>The records per second of one producer while it sends.</summary>
     public double RateOfProducer =>
-        Math.Min(MostRecordsPerSecond, MostBytesPerSecond / Number("bytes")) * Number("percent") / 100.0 / Producers;
+        Math.Min(MostRecordsPerSecond, BytesPerSecond / Number("bytes")) * Number("percent") / 100.0 / Producers;
+
+    /// <summary>Producers, brokers and consumers each spend CPU on compression, so two cores carry fewer bytes.</summary>
+    private int BytesPerSecond => MostBytesPerSecond / (this["compression"] == "none" ? 1 : 3);
 
     public string this[string name] => _values[name];
 
