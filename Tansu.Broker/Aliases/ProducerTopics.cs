@@ -35,6 +35,18 @@ internal sealed class ProducerTopics(TimeProvider clock)
         }
     }
 
+    /// <summary>The number of topics.</summary>
+    public int Count
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _partitionCounts.Count;
+            }
+        }
+    }
+
     private bool IsSettling => _most < int.MaxValue && clock.GetElapsedTime(_loweredAt) < Settling;
 
     /// <summary>Notes a topic that the producer writes to.</summary>

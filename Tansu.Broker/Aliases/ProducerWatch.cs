@@ -138,6 +138,9 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         }
     }
 
+    private static Redirection NewRedirection(AliasGrants.Producer producer) =>
+        new(isByPartition: producer.Topics.Count > 1);
+
     private void Identify(long producerId)
     {
         if (_producer?.Key.Id != producerId)
@@ -254,7 +257,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
             var isNew = !watches.Grants.HasAliases(producer);
             if (watches.Grants.TryGrant(producer, connection, layout.Aliases.Count) && (isNew || !SharesConnection(layout)))
             {
-                _redirection ??= new Redirection();
+                _redirection ??= NewRedirection(producer);
                 return true;
             }
         }
@@ -269,7 +272,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         if (lowering != _lowering && _redirection is null)
         {
             _lowering = lowering;
-            _redirection = new Redirection();
+            _redirection = NewRedirection(producer);
         }
 
         return layout.Connections > 1;
@@ -295,7 +298,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         var wouldSpread = watches.MostAliases > 0 && !SharesConnection(layout);
         if (wouldSpread && watches.Grants.TryGrant(producer, connection, layout.Aliases.Count))
         {
-            _redirection ??= _window.HeldPeriods % RedirectionPeriods == 1 ? new Redirection() : null;
+            _redirection ??= _window.HeldPeriods % RedirectionPeriods == 1 ? NewRedirection(producer) : null;
             return null;
         }
 

@@ -7,11 +7,14 @@ namespace Tansu.Broker.Aliases;
 /// Chooses the batches of a connection that get NOT_LEADER_OR_FOLLOWER, so that their producer asks for Metadata. The
 /// producer asks only for the topic of such a batch, so each topic needs one.
 /// </summary>
-internal sealed class Redirection
+/// <param name="isByPartition">
+/// Whether each partition gets one. No request then waits for a commit, so a producer soon reaches all of many topics.
+/// </param>
+internal sealed class Redirection(bool isByPartition)
 {
-    private const int MaxTopics = 128;
+    private const int MaxRefused = 1024;
 
-    private readonly Dictionary<TopicId, (int Partition, int NextSequence)?> _refused = [];
+    private readonly Dictionary<(TopicId, int), (int Partition, int NextSequence)?> _refused = [];
 
     /// <summary>Whether further topics are redirected.</summary>
     public bool TakesTopics { get; set; } = true;
@@ -22,17 +25,18 @@ internal sealed class Redirection
     /// </summary>
     public bool Refuses(TopicId topic, int partition, in RecordBatchHeader header)
     {
-        var isKnown = _refused.TryGetValue(topic, out var last);
-        if (isKnown ? last == (partition, header.BaseSequence) : TakesTopics && _refused.Count < MaxTopics)
+        var key = (topic, isByPartition ? partition : -1);
+        var isKnown = _refused.TryGetValue(key, out var last);
+        if (isKnown ? last == (partition, header.BaseSequence) : TakesTopics && _refused.Count < MaxRefused)
         {
-            _refused[topic] = (partition, unchecked(header.LastSequence + 1) & int.MaxValue);
+            _refused[key] = (partition, unchecked(header.LastSequence + 1) & int.MaxValue);
             return true;
         }
 
         if (last?.Partition == partition)
         {
             // The producer has begun again on this connection.
-            _refused[topic] = null;
+            _refused[key] = null;
         }
 
         return false;

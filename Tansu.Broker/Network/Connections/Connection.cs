@@ -29,6 +29,9 @@ internal sealed class Connection
     /// </summary>
     private short _newestApi = -1;
 
+    /// <summary>The reply to the last Metadata request, if no later request has waited for it yet.</summary>
+    private Task<Reply?>? _metadata;
+
     /// <summary>Creates a connection that has not started.</summary>
     public Connection(
         ITransport transport,
@@ -253,7 +256,9 @@ internal sealed class Connection
                 frame.Ticket = ticket;
                 await UntilMayStartAsync(frame).ConfigureAwait(false);
                 ticket?.ReadArrival = _reads.ArrivalOf(_newestApi, Wire.Reader.LastArrival);
-                var reply = Start(frame);
+                var reply = _newestApi == MetadataRequest.ApiKey
+                    ? new(_metadata = Start(frame).AsTask())
+                    : Start(frame);
 
                 // A client that is held back must not keep a buffer with its next requests meanwhile. Others need the
                 // buffer for their speed.
@@ -305,7 +310,8 @@ internal sealed class Connection
     }
 
     /// <summary>
-    /// Waits until the earlier requests have their reply, unless this request and they are pipelined.
+    /// Waits until the earlier requests have their reply, unless this request and they are pipelined. Metadata between
+    /// produce requests waits for none of them, because each new topic of a producer would cost it a commit.
     /// </summary>
     private async ValueTask UntilMayStartAsync(FrameBuffer frame)
     {
@@ -316,15 +322,27 @@ internal sealed class Connection
             return;
         }
 
-        _newestApi = api;
-        if (_info.MetadataPause is { IsCompleted: false }
-            && (api == ProduceRequest.ApiKey || api == MetadataRequest.ApiKey))
+        var isOfProducer = api == ProduceRequest.ApiKey || api == MetadataRequest.ApiKey;
+        var followsProduce = api == MetadataRequest.ApiKey && _newestApi == ProduceRequest.ApiKey;
+        (var metadata, _metadata, _newestApi) = (_metadata, null, api);
+        if (followsProduce || (isOfProducer && _info.MetadataPause is { IsCompleted: false }))
         {
             return;
         }
 
         try
         {
+            if (isOfProducer && metadata is not null)
+            {
+                // Wait without throwing. The reply queue reports a failure, which ends the wait below.
+                await UntilAnsweredAsync(Task.WhenAny(metadata)).ConfigureAwait(false);
+                if (metadata.IsCompletedSuccessfully
+                    && await metadata.ConfigureAwait(false) is not { EndsConnection: true })
+                {
+                    return;
+                }
+            }
+
             var answered = _replies.UntilAllAnsweredAsync();
             if (!answered.IsCompletedSuccessfully)
             {

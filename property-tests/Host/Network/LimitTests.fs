@@ -110,6 +110,27 @@ let private backPressure =
         testCaseTask "8,192 small produce requests of one connection are in flight together"
         <| fun () -> task { do! mostAtOnce (NetworkOptions(MaxSmallRequestBytes = 1000L)) 50 8192 }
 
+        testCaseTask "Metadata between produce requests waits for none of them, and the next one only for it"
+        <| fun () ->
+            task {
+                let toy = manualToy ()
+                use server = new Server(toy, NetworkOptions())
+                use client = new Client(server)
+                let ids = [ 1; 3 <<< 16; 2 ]
+                do! client.Send(Array.concat [ for id in ids -> frame id 10 ])
+                let! (first: ToyRequest) = toy.Next()
+                let! (metadata: ToyRequest) = toy.Next()
+                Expect.equal toy.StartedCount 0 "further requests before Metadata has its response"
+                metadata.Echo()
+                let! (second: ToyRequest) = toy.Next()
+                second.Echo()
+                first.Echo()
+
+                for expected in ids do
+                    let! id = client.ReceiveId()
+                    Expect.equal id expected "the order of responses"
+            }
+
         testCaseTask "pipelined produce requests share the memory of large requests"
         <| fun () ->
             task {

@@ -289,7 +289,7 @@ let private granting = [
         Expect.equal (scene.Send(context, wide, 80)) 0 "later refusals")
 
     testCase "the batches behind a refused one are refused too, until the producer begins again" (fun () ->
-        let redirection, topic = Redirection(), TopicId(Guid.NewGuid())
+        let redirection, topic = Redirection(isByPartition = false), TopicId(Guid.NewGuid())
 
         let refuses (partition, sequence) =
             let header = RecordBatchHeader(BaseSequence = sequence, LastOffsetDelta = 1)
@@ -300,6 +300,16 @@ let private granting = [
         redirection.TakesTopics <- false
         Expect.equal (List.map refuses [ 1, 0; 0, 0; 0, 2 ]) [ false; true; true ] "those under way"
         Expect.equal (List.filter refuses [ 0, last; 0, 0; 0, 2; 0, 4 ]) [] "the second try")
+
+    testCase "a producer of several topics gets one refusal for each partition" (fun () ->
+        let redirection, topic = Redirection(isByPartition = true), TopicId(Guid.NewGuid())
+
+        let refuses (partition, sequence) =
+            let header = RecordBatchHeader(BaseSequence = sequence)
+            redirection.Refuses(topic, partition, &header)
+
+        Expect.all [ 0, 0; 1, 0; 0, 1; 1, 1 ] refuses "the first batches, and those behind them"
+        Expect.isEmpty (List.filter refuses [ 0, 0; 1, 0; 0, 1; 1, 1; 0, 2 ]) "the second try")
 
     sceneTest "full batches get one warning, and batches of any size get none" (fun scene ->
         scene.Send(scene.Connect java, { wide with bytes = fun number -> 8000 <<< number % 5 }, 80)
