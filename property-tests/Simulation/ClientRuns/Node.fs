@@ -303,7 +303,7 @@ type internal Node(bed: Testbed, number: int) =
                     // A frozen broker may record a log's end after the rollback, which proves the loss to all.
                     if
                         bed.Store.HasRolledBack
-                        && not (has InstantRollback)
+                        && not (bed.Has InstantRollback)
                         && failure.Message.Contains "had reached"
                     then
                         bed.Store.AcceptLoss()
