@@ -26,6 +26,10 @@ module Staleness =
     [<Literal>]
     let private LongestRetransmitMs = 120_000L
 
+    /// TCP's first retransmission timeout. Each later pause lasts as long as all earlier ones together, plus this.
+    [<Literal>]
+    let private FirstRetransmitMs = 1000L
+
     /// Takes two consecutive readings of the time into account. The gap may be longer by `errorMs`. One suspension can
     /// show as several gaps, so their retransmission windows add up.
     let afterGap (beforeMs: int64) (nowMs: int64) (errorMs: int64) (last: Stall) =
@@ -46,8 +50,9 @@ module Staleness =
     /// The earliest time at which a client may have sent a request.
     let sentAtMs (connectedAtMs: int64) (arrivedAtMs: int64) (stall: Stall) =
         let sinceMs = max connectedAtMs stall.StalledAtMs
+        let mayBeRetransmitted = arrivedAtMs < stall.RetransmitsUntilMs + FirstRetransmitMs
 
-        if stall.ResumedAtMs - sinceMs >= BriefMs && arrivedAtMs < stall.RetransmitsUntilMs then
+        if stall.ResumedAtMs - sinceMs >= BriefMs && mayBeRetransmitted then
             min arrivedAtMs sinceMs
         else
             arrivedAtMs

@@ -127,7 +127,7 @@ let tests =
                 Expect.isTrue (scene.Stores()) "stored"
                 Expect.equal (scene.Own.log.Reads, scene.Own.log.Appends) (reads, 1) "store requests")
 
-        for stall, later, isStored in [ 1.5, 0.0, true; 1.5, 1.0, true; 7.0, 6.0, false; 7.0, 8.0, true ] do
+        for stall, later, isStored in [ 1.5, 0.0, true; 1.5, 1.0, true; 7.0, 7.5, false; 7.0, 9.0, true ] do
             scene $"may be retransmitted: {later} s after a stall of {stall} s, stored is {isStored}" (fun scene ->
                 scene.Stall stall
                 scene.OtherWrites()
