@@ -32,6 +32,10 @@ let private loseTail (bed: Testbed) (over: Task) =
 
         if bed.History.Acknowledged > acknowledged then
             bed.Findings.Count "acknowledged records in a lost tail"
+
+        // The rollback may bring back an ACL whose fault has ended.
+        if bed.Plan.Injects DeniedWrites then
+            do! Applications.denyWrites bed false
     }
 
 let private fillMemory (bed: Testbed) (node: Node) =
