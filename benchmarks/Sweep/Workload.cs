@@ -61,7 +61,7 @@ internal sealed class Workload
     public double RateOfProducer =>
         Math.Min(MostRecordsPerSecond, BytesPerSecond / Number("bytes")) * Number("percent") / 100.0 / Producers;
 
-    /// <summary>Producers, brokers and consumers each spend CPU on compression, so two cores carry fewer bytes.</summary>
+    /// <summary>Clients and brokers spend CPU on compression, so two cores carry fewer bytes.</summary>
     private int BytesPerSecond => MostBytesPerSecond / (this["compression"] == "none" ? 1 : 3);
 
     public string this[string name] => _values[name];
