@@ -21,6 +21,11 @@ services:
     healthcheck:
       test: echo ruok | nc localhost 2181 | grep imok
 
+  controller:
+    image: *image
+    environment:
+      KAFKA_PROCESS_ROLES: controller
+
   confluent:
     image: *image
     user: "4711"
