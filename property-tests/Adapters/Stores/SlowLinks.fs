@@ -109,13 +109,20 @@ let private patient = StoreOptions(RequestTimeout = TimeSpan.FromMinutes 2.0)
 let private survivesDrop (relay: Relay) (store: IStore) =
     task {
         do! Task.WhenAll [ for number in 1..8 -> put store $"warm{number}" [| 1uy |] ]
-        relay.DropConnections()
 
-        let write () =
-            (put store "a" [| 1uy |]).WaitAsync patience
+        let write number =
+            (put store $"a{number}" [| 1uy |]).WaitAsync patience
 
-        do! failsWith<StoreUnavailableException> "the write on a dead connection" write
-        do! write ()
+        // The pool may still be opening a connection for each of those writes, and such a connection escapes a drop.
+        let dropAndWrite () =
+            task {
+                for number in 0..8 do
+                    relay.DropConnections()
+                    do! write number
+            }
+
+        do! failsWith<StoreUnavailableException> "the write on a dead connection" (fun () -> dropAndWrite ())
+        do! write 9
     }
 
 let private droppedPostgres =
