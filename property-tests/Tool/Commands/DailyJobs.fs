@@ -192,7 +192,7 @@ let private transactions =
         })
 
 let private unreachable =
-    testCaseTask "cluster shows a broker that cannot be reached at its address, and fails" (fun () ->
+    testCaseTask "cluster shows a broker that cannot be reached at its address, which only --check fails for" (fun () ->
         task {
             use scratch = new Scratch()
             let nobody = $"127.0.0.1:{Machine.freePort ()}"
@@ -201,7 +201,11 @@ let private unreachable =
                 $"--listener-url tcp://127.0.0.1:0 --advertised-listener-url tcp://{nobody} --storage-engine memory://"
 
             use broker = RealBroker.Start(scratch.Path, words flags)
-            let! ran = run broker.Bootstrap [ "cluster" ]
+            // Inside a container, the published address is closed although the broker is well.
+            let! local = run broker.Bootstrap [ "cluster" ]
+            Expect.equal local.ExitCode 0 "the exit code without --check"
+            Expect.isMatch local.Error $"clients here cannot use this broker.*{nobody}" "the notice"
+            let! ran = run broker.Bootstrap [ "cluster"; "--check" ]
             Expect.equal ran.ExitCode 1 "exit code"
             Expect.isMatch ran.Error $"^tansu: broker 1: .*{nobody}" "which broker"
             Expect.equal (List.last (cells ran.Output)) [ "1"; nobody; "-"; "-"; "0"; "-"; "-" ] "without details"
