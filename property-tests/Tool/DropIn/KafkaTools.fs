@@ -32,7 +32,9 @@ let private steps = [
     "cluster cluster-id", 0, "Cluster ID: "
     "broker-api-versions", 0, "Metadata(3): 0 to "
     "console-producer --topic b --reader-property parse.key=true --reader-property key.separator=: <<<k:v", 0, ""
-    "console-consumer --topic b --from-beginning --max-messages 1 --formatter-property print.key=true", 0, "k\tv"
+    "console-consumer --topic b --group g --from-beginning --max-messages 1 --formatter-property print.key=true",
+    0,
+    "k\tv"
     "topics --list", 0, "a\nb\n"
 ]
 
