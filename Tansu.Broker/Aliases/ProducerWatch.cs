@@ -255,7 +255,8 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         {
             // Another broker may answer Metadata with the usual leaders, so the redirection is repeated.
             var isNew = !watches.Grants.HasAliases(producer);
-            if (watches.Grants.TryGrant(producer, connection, layout.Aliases.Count) && (isNew || !SharesConnection(layout)))
+            if (watches.Grants.TryGrant(producer, connection, layout.Aliases.Count)
+                && (isNew || !SharesConnection(layout)))
             {
                 _redirection ??= NewRedirection(producer);
                 return true;

@@ -68,7 +68,8 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         var leaders = new PartitionLeaders(topicAccess, nodes);
         response.Topics = wantsAll
             ? [.. shown.Select(topic => topic.Describe(leaders))]
-            : Array.ConvertAll(named, one => one.Failure ?? Show(context, request, one.Topic!, layout).Describe(leaders));
+            : Array.ConvertAll(
+                named, one => one.Failure ?? Show(context, request, one.Topic!, layout).Describe(leaders));
         return response;
     }
 
@@ -212,10 +213,11 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         return new MetadataResponse.MetadataResponseTopic { ErrorCode = error, Name = name };
     }
 
-    private ShownTopic Show(RequestContext context, MetadataRequest request, Topic topic, ProducerLayout? layout) => new(
+    private ShownTopic Show(
+        RequestContext context, MetadataRequest request, Topic topic, ProducerLayout? layout) => new(
         topic,
         request.IncludeTopicAuthorizedOperations ? topicAccess.AllowedOperations(context, ResourceType.Topic, topic.Name) : AuthorizedOperations.NotAsked)
-    {
-        Layout = layout,
-    };
+        {
+            Layout = layout,
+        };
 }

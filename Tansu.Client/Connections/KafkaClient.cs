@@ -260,7 +260,9 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
     {
         try
         {
-            return await (_bypassed == address ? AnyAsync(cancellationToken) : ConnectAsync(address, cancellationToken));
+            return await (_bypassed == address
+                ? AnyAsync(cancellationToken)
+                : ConnectAsync(address, cancellationToken));
         }
         catch (KafkaClientException unreachable) when (unreachable is { IsRetriable: true, Error: null } && _advertised.MayBeWrong(address))
         {

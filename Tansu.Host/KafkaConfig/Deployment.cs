@@ -63,7 +63,8 @@ internal static class Deployment
         if ((isBrokerOnly ? roles : zooKeeper) is { } shared && !KafkaNames.Matches(shared.Value, "localhost:*"))
         {
             settings.Warnings.Add(
-                $"{shared.Name}: if there are other brokers, each is a separate cluster with its own records. {Remedy}");
+                $"{shared.Name}: if there are other brokers, each is a separate cluster with its own records. "
+                + Remedy);
         }
     }
 }

@@ -22,7 +22,8 @@ internal static class ListenerImport
         var hasOwnUrl = settings.Own(BrokerFlags.ListenerUrl) is not null;
         var old = UseOldAddresses(settings, bound);
         advertised ??= old.Advertised;
-        var implied = hasOwnUrl ? null : old.Bound ?? OfNode.Select(settings.Peek).OfType<KafkaSetting>().FirstOrDefault();
+        var implied = hasOwnUrl ? null
+            : old.Bound ?? OfNode.Select(settings.Peek).OfType<KafkaSetting>().FirstOrDefault();
         if ((bound ?? advertised ?? implied ?? protocols) is not { } source)
         {
             return [];

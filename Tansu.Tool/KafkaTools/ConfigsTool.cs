@@ -77,7 +77,8 @@ internal sealed class ConfigsTool(string[] arguments, ToolContext context)
             : null);
         if (passwords.Distinct().ToArray() is not [{ Length: > 0 } password])
         {
-            throw new ToolUsageException("for a user, only --add-config SCRAM-SHA-512=[password=...] is supported here");
+            throw new ToolUsageException(
+                "for a user, only --add-config SCRAM-SHA-512=[password=...] is supported here");
         }
 
         if ((await admin.CreateUserAsync(name, password, context.Stop))[0].Error is { } error)

@@ -71,7 +71,8 @@ internal sealed partial record ToolContext(
             }
             catch (KafkaClientException failure)
             {
-                var isAway = failure.IsRetriable || failure.InnerException is KafkaClientException { IsRetriable: true };
+                var isAway = failure.IsRetriable
+                    || failure.InnerException is KafkaClientException { IsRetriable: true };
                 if (!isAway || clock.GetElapsedTime(begun) >= timeout)
                 {
                     await client.DisposeAsync();

@@ -128,7 +128,8 @@ internal sealed class TopicsTool(string[] arguments, ToolContext context)
             .Where(static config => config.ConfigSource != DefaultSource)
             .Select(static config => $"{config.Name}={config.Value}");
         context.Line(
-            $"Topic: {topic.Name}\tTopicId: {KafkaUuid.ToText(topic.TopicId)}\tPartitionCount: {topic.Partitions.Length}"
+            $"Topic: {topic.Name}\tTopicId: {KafkaUuid.ToText(topic.TopicId)}"
+            + $"\tPartitionCount: {topic.Partitions.Length}"
             + $"\tReplicationFactor: {topic.Partitions.FirstOrDefault()?.ReplicaNodes.Length}"
             + $"\tConfigs: {string.Join(',', configs)}");
         foreach (var partition in topic.Partitions.OrderBy(static one => one.PartitionIndex))

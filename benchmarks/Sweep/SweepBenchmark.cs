@@ -35,7 +35,8 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
         int Number(string name, int usual) =>
             given.Contains(name) ? int.Parse(given[name].Last(), CultureInfo.InvariantCulture) : usual;
         var chosen = given.Where(static one => Workload.IsDimension(one.Key)).ToList();
-        Workload Fixed(Workload workload) => chosen.Aggregate(workload, static (all, one) => all.With(one.Key, one.Last()));
+        Workload Fixed(Workload workload) =>
+            chosen.Aggregate(workload, static (all, one) => all.With(one.Key, one.Last()));
 
         using var sweep = new SweepBenchmark(TimeSpan.FromSeconds(Number("seconds", 4)));
         var isSingle = chosen.Count > 0 && !given.Contains("count");
@@ -63,7 +64,8 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
 
     private static void Summarize(List<Result> results)
     {
-        Console.WriteLine("\n| Store | Workloads | Failed | Tuned | p50: median, 90th percentile, worst | p99: the same |");
+        Console.WriteLine(
+            "\n| Store | Workloads | Failed | Tuned | p50: median, 90th percentile, worst | p99: the same |");
         Console.WriteLine("|---|---|---|---|---|---|");
         foreach (var some in results.GroupBy(static one => one.Workload["store"]).OrderBy(static one => one.Key))
         {

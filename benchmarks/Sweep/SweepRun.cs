@@ -16,7 +16,8 @@ namespace Tansu.Benchmarks;
 /// <param name="ClientCores">The CPU of librdkafka's producers and consumers.</param>
 /// <param name="Advice">The settings that the brokers recommend; empty for none.</param>
 internal sealed record SweepRun(
-    long Missing, double P50, double P99, double EndToEndP99, double RecordsPerSecond, double ClientCores, string Advice)
+    long Missing, double P50, double P99, double EndToEndP99, double RecordsPerSecond, double ClientCores,
+    string Advice)
 {
     private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(3.5);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
@@ -62,7 +63,8 @@ internal sealed record SweepRun(
         var sinceMs = trips.Select(static trip => trip.SentMs).DefaultIfEmpty().Min() + WarmUp.TotalMilliseconds;
         var untilMs = sinceMs + window.TotalMilliseconds;
         double At(IEnumerable<Trip> all, double share) => Medians.At(
-            [.. all.Where(trip => trip.SentMs >= sinceMs).Select(static trip => trip.WaitMs).Order().DefaultIfEmpty(1e5)],
+            [.. all.Where(trip => trip.SentMs >= sinceMs).Select(static trip => trip.WaitMs)
+                .Order().DefaultIfEmpty(1e5)],
             share);
         var acknowledged = trips.Count(trip => trip.SentMs + trip.WaitMs is var at && at >= sinceMs && at < untilMs);
         return new(
@@ -110,7 +112,8 @@ internal sealed record SweepRun(
 
     private static async Task<string> AdviceOfAsync(Fleet fleet)
     {
-        var output = await LoadPoint.RunToolAsync(OtherProcess.BrokerProgram, "cluster", "--json", "-b", fleet.Bootstrap);
+        var output = await LoadPoint.RunToolAsync(
+            OtherProcess.BrokerProgram, "cluster", "--json", "-b", fleet.Bootstrap);
         using var overview = JsonDocument.Parse(output ?? "{}");
         return overview.RootElement.TryGetProperty("slowClients", out var clients)
             && clients is { ValueKind: JsonValueKind.Array } && clients.GetArrayLength() > 0

@@ -144,7 +144,8 @@ internal sealed class FrameReader : IDisposable
     /// <exception cref="EndOfStreamException">
     /// The client closed the connection before the request was complete.
     /// </exception>
-    public async ValueTask<FrameBuffer> ReadFrameAsync(int length, bool followsProduce, CancellationToken cancellationToken)
+    public async ValueTask<FrameBuffer> ReadFrameAsync(
+        int length, bool followsProduce, CancellationToken cancellationToken)
     {
         _isLarge = length > LargeBufferBytes / 2;
 

@@ -131,7 +131,8 @@ def prepare() -> None:
     for kind in ("net", "uts", "mnt"):
         assert Path(f"/proc/self/ns/{kind}").readlink() != Path(f"/proc/{os.getppid()}/ns/{kind}").readlink(), __doc__
     Path("hosts").write_text("::1 localhost\n127.0.0.1 localhost\n192.0.2.7 broker\n")
-    script = """ip link set lo up && ip address add 192.0.2.7/32 dev lo && hostname broker && mount --bind hosts /etc/hosts
+    script = """ip link set lo up && ip address add 192.0.2.7/32 dev lo
+        hostname broker && mount --bind hosts /etc/hosts
         openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=broker -keyout key.pem -out certificate.pem 2>&1
         openssl pkcs12 -export -inkey key.pem -in certificate.pem -passout pass:secret -out keystore.p12"""
     subprocess.run(["sh", "-ec", script], check=True, stdout=subprocess.DEVNULL)
