@@ -38,7 +38,7 @@ foreach (var password in new[] { "right", "wrong" })
 
 static async Task<string> WriteAsync(ProducerConfig config)
 {
-    var failure = new TaskCompletionSource<string>();
+    var failure = new TaskCompletionSource<string>(TaskCreationOptions.RunContinuationsAsynchronously);
     using var producer = new ProducerBuilder<Null, string>(config)
         .SetErrorHandler((_, error) => failure.TrySetResult($"{error.Code}"))
         .Build();
