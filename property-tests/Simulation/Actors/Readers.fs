@@ -10,6 +10,9 @@ open Tansu.PropertyTests.Simulation.Actors
 /// Number of consecutive storage errors that indicates missing records after the faults have ended.
 let private maxStorageErrors = 100
 
+/// After this time, a fetch responds with the records that have arrived, which may be none. See fetching.md.
+let private fetchDeadline = TimeSpan.FromSeconds 8.0
+
 type private Reader(cluster: Cluster, client: Process, key: TopicPartition, isCommitted: bool) =
     let random, judge = cluster.Scheduler.Random, cluster.Judge
     let topic = cluster.CatalogJudge.State.TopicsById[key.TopicId].Name
@@ -52,13 +55,13 @@ type private Reader(cluster: Cluster, client: Process, key: TopicPartition, isCo
         judge.OnPassedOver(client.Name, key, isCommitted, offset, next)
         offset <- max offset next
 
-    let consume (data: FetchResponse.PartitionData) =
+    let consume (took: TimeSpan) (data: FetchResponse.PartitionData) =
         let found, next = Fetched.records asksCommitted offset data
         let endOffset = Fetched.endOffset asksCommitted data
 
         if next > max offset endOffset then
             judge.Violation $"records up to {next}, past the end {endOffset}, for {place ()}"
-        elif next = offset && offset < endOffset then
+        elif next = offset && offset < endOffset && took < fetchDeadline then
             judge.Violation $"no records below the end for {place ()}"
 
         for struct (at, record) in found do
@@ -83,10 +86,11 @@ type private Reader(cluster: Cluster, client: Process, key: TopicPartition, isCo
         task {
             let maxWait = TimeSpan.FromMilliseconds(if random.Next 2 = 0 then 0.0 else 200.0)
             let request = Requests.fetch asksCommitted maxWait 400 topic key.Partition offset
+            let sentAt = cluster.Scheduler.Now
             let! response = connection.Send(clientPatience cluster, 12, request)
 
             match Requests.errorOf response with
-            | ErrorCode.None -> consume response.Responses[0].Partitions[0]
+            | ErrorCode.None -> consume (cluster.Scheduler.Now - sentAt) response.Responses[0].Partitions[0]
             | ErrorCode.OffsetOutOfRange when judge.IsDeleted(key, offset) ->
                 let! logStart = listOffset -2L
                 skipTo logStart
