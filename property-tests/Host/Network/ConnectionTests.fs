@@ -484,7 +484,8 @@ let private failures =
                 use client = new Client(server)
                 do! client.Send(Array.concat [ frame 1 10; frame 2 10 ])
                 let! (first: ToyRequest) = toy.Next()
-                do! eventually "both have come" (fun () -> server.HeldBytes >= 20L)
+                // The second request follows an unanswered produce request, so it also holds 4 KiB for its objects.
+                do! eventually "both have come" (fun () -> server.HeldBytes = 20L + 4096L)
                 first.Fail(KafkaFormatException "nonsense")
                 do! client.ExpectClosed()
                 do! eventually "all memory is given back" (fun () -> server.HeldBytes = 0L)

@@ -82,7 +82,8 @@ let tests =
         testCaseTask "produce puts overdue records into its next batch" (fun () ->
             task {
                 use scratch = new Scratch()
-                use broker = RealBroker.Start(scratch.Path, [ "--commit-interval"; "200ms" ], [])
+                let flags = [ "--listener-url"; "tcp://127.0.0.1:0"; "--commit-interval"; "200ms" ]
+                use broker = RealBroker.Start(scratch.Path, flags)
 
                 let paced = [
                     "--records"
