@@ -137,7 +137,7 @@ let private explained () =
     let mutable command = ""
 
     [
-        for line in read("docs/reference/command-line.md").Split '\n' do
+        for line in read("docs/reference/command-line.md").Replace(",\n`--", ", `--").Split '\n' do
             let heading = Regex.Match(line, @"^### `tansu ([a-z -]+?)(?: \[?<.*)?`")
             let flag = Regex.Match(line, @"^(\| |Flags: )`--[^|]*")
 
@@ -150,8 +150,53 @@ let private explained () =
                     command, name.Value
     ]
 
+/// Compares the reference of topic settings, and the two guides that it links to, with the broker's definitions.
+let private topicSettings () =
+    let own, ofKafka =
+        Tansu.Domain.TopicConfig.definitions
+        |> List.ofArray
+        |> List.partition (fun setting -> Tansu.Domain.TopicConfig.unknownToKafka.Contains setting.Name)
+
+    let ignored, effective =
+        ofKafka
+        |> List.partition (fun setting -> setting.Documentation.StartsWith "Accepted for compatibility")
+
+    let captures (pattern: string) (text: string) =
+        List.sort [
+            for found in Regex.Matches(text.Replace("`", ""), pattern) ->
+                found.Groups.Values |> Seq.tail |> Seq.map _.Value |> String.concat " "
+        ]
+
+    let rows = [
+        for setting in effective do
+            match setting.BrokerSynonym with
+            | null -> $"{setting.Name} {setting.Default} None"
+            | name when name = setting.Name -> $"{name} {setting.Default} Same"
+            | name -> $"{setting.Name} {setting.Default} {name}"
+    ]
+
+    let parts = read("docs/reference/topic-settings.md").Split "validated and stored:"
+    Expect.equal (captures @"(?m)^\| ([a-z]\S+) \| (\S+) [^|]*\| (\S+)" parts[0]) rows "settings with an effect"
+    Expect.equal (captures @"([\w.]*\w)" parts[1]) (ignored |> List.map _.Name) "settings without effect"
+    let guides = read "docs/guides/schemas.md" + read "docs/guides/tables.md"
+    let defaults = captures @"(?m)^\| (\S+) \| ([^|]+) \|" guides
+
+    for setting in own do
+        let text =
+            match setting.Default with
+            | "" -> "None"
+            | Tansu.Domain.TopicConfig.TopicNameStrategy -> "Topic name"
+            | value -> value
+
+        // The guide lists the settings for keys as equivalents of those for values.
+        Expect.stringContains guides $"`{setting.Name}`" "listed"
+        Expect.contains defaults (setting.Name.Replace(".key.", ".value.") + " " + text) setting.Name
+
 let tests =
     testList "documentation" [
+        Shipping.ConnectionExamples.tests
+        testCase "docs/reference/topic-settings.md lists the broker's topic settings and defaults" topicSettings
+
         testCase "docs/reference/command-line.md explains every flag of every command for a cluster, and no other"
         <| fun () ->
             let common = [
