@@ -31,11 +31,14 @@ let private expectProduces (file: string) (content: string) (command: string) =
 
     File.WriteAllText(Path.Combine(scratch.Path, file), onLoopback content)
 
-    let commands =
-        $"{guide[1]}echo example | timeout 50 env {command} >&2\n./tansu cat consume orders"
+    let run commands =
+        let ended = (runBy (bash commands) scratch.Path [] []).Result
+        Expect.equal ended.exitCode 0 $"{commands}\n{ended.error}\n{broker.Log}"
+        ended.output
 
-    let ended = (runBy (bash commands) scratch.Path [] []).Result
-    Expect.stringEnds ended.output "hello\nexample\n" $"{ended.error}\n{broker.Log}"
+    run (guide[1] + "declare -p ${!BOOTSTRAP_@} >login") |> ignore
+    run $"echo example | timeout 55 env {command}" |> ignore
+    Expect.equal (run ". ./login; ./tansu cat consume orders") "hello\nexample\n" "the records"
 
 let private goProgram =
     """package main
