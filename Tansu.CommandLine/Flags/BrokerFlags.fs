@@ -178,7 +178,7 @@ let ListenerUrl =
          name=tcp://host:port,name=tcp://host:port. The scheme is tcp, tls, sasl+tcp or sasl+tls. Port 0 picks a free \
          port. With ?proxy-from=10.0.0.0/8 after a URL, connections from these addresses must use the PROXY protocol. \
          Kafka: listeners."
-    |> explained "See [Several addresses](#multiple-listeners)."
+    |> explained "See [Multiple listeners](#multiple-listeners)."
 
 let AdvertisedListenerUrl =
     flag
