@@ -6,6 +6,7 @@ using Tansu.Engine.Work;
 using Tansu.Lake.Columns;
 using Tansu.Lake.Writing;
 using Tansu.Schemas;
+using Tansu.Schemas.Connect;
 using Tansu.Schemas.Formats;
 
 namespace Tansu.Engine.Lake;
@@ -39,6 +40,8 @@ internal sealed class ValueSchemas
     /// <summary>Whether a value may lack a schema.</summary>
     private bool TakesPlainJson { get; init; }
 
+    private bool ReadsChanges { get; init; }
+
     /// <summary>
     /// Reads the registry, which then has the schemas of all records that were stored before. Returns null if the
     /// table needs no schemas. The cluster's format level decides whether those of keys count.
@@ -67,6 +70,7 @@ internal sealed class ValueSchemas
             HasValues = hasValues,
             KeySubject = hasKeys ? keySubject : null,
             TakesPlainJson = isCdc || config.LakeSchema == "infer",
+            ReadsChanges = isCdc,
         };
 
         bool Exists(string name) => Registry.versions(name, true, state).Length > 0;
@@ -101,8 +105,11 @@ internal sealed class ValueSchemas
         if (_isFramed && Framing.TryRead(value, HeaderOf(record.Headers.Span, isKey: false), out var framing))
         {
             var (named, absence) = await FindAsync(framing.Id, framing.SchemaGuid);
-            absence ??= ExcessOf(named!, framing.Datum, framing.IsFramed);
-            return (record with { Schema = named, Datum = framing.Datum, IsFramed = framing.IsFramed }, absence);
+            var datum = ReadsChanges && named?.Format == "JSON"
+                ? ConnectJson.WithoutOldRow(framing.Datum)
+                : framing.Datum;
+            absence ??= ExcessOf(named!, datum, framing.IsFramed);
+            return (record with { Schema = named, Datum = datum, IsFramed = framing.IsFramed }, absence);
         }
 
         // A value that names no schema has the newest one that it fits. Only JSON is sure to fit no schema by chance.

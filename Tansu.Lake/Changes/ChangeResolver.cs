@@ -14,22 +14,27 @@ internal sealed class ChangeResolver(Uploads uploads, RecordRows rows, KeyHasher
     private readonly NullArrays? _arrays = rows.ReadsChanges ? new(uploads.Log) : null;
     private readonly Truncations _truncations = new(uploads.Log);
     private readonly PrimaryKeys _primaryKeys = new(uploads.Log);
-    private readonly DeletedKeys _deleted = new(uploads);
+
+    public DeletedKeys Deleted { get; } = new(uploads);
 
     public HeldChanges Held { get; } = new(uploads.Log, uploads.Limits);
 
-    public StaleKeys Stale { get; } = new(uploads);
+    public StaleKeys Stale { get; } = new(uploads, KeyNotes.Stale);
+
+    /// <summary>The keys of rows with <see cref="ResolvedRow.MayBeDeleted"/>.</summary>
+    public StaleKeys Revived { get; } = new(uploads, KeyNotes.Revived);
 
     /// <summary>Whether offsets order all changes, so that deletes need not be remembered.</summary>
     public bool HasOnePartition { get; set; }
 
     /// <summary>The memory of the notes on keys.</summary>
-    public long NoteBytes => _deleted.Bytes + Stale.Bytes;
+    public long NoteBytes => Deleted.Bytes + Stale.Bytes + Revived.Bytes;
 
     public void Truncate(in KafkaRecord record)
     {
         _truncations.Add(rows.Source.TableName(), StampOf(record));
         _primaryKeys.Truncate(rows.Source.TableName());
+        Revived.Truncate(rows.Source.TableName(), StampOf(record));
         Stale.Truncate(rows.Source.TableName(), StampOf(record));
     }
 
@@ -64,6 +69,11 @@ internal sealed class ChangeResolver(Uploads uploads, RecordRows rows, KeyHasher
             _primaryKeys.Add(rows.Source.TableName(), rows.KeyNamesHash, record);
         }
 
+        if (deletes || !Deleted.MayPrecedeForgotten(stamp))
+        {
+            Revived.Repair(hash, stamp, inherits: false);
+        }
+
         Stale.Repair(hash, stamp, inherits: unchanged.Length > 0);
         if (!Held.Contains(hash))
         {
@@ -94,13 +104,13 @@ internal sealed class ChangeResolver(Uploads uploads, RecordRows rows, KeyHasher
         _order?.Mark(change);
         _arrays?.Mark(change);
         _primaryKeys.Mark(change);
-        await _deleted.StoreAsync(change, needsLookups: !Held.IsEmpty, token);
+        await Deleted.StoreAsync(change, Held, token);
         await _truncations.ApplyAsync(uploads, change, token);
     }
 
     /// <summary>Yields the final row of each held key that has one.</summary>
     public IAsyncEnumerable<ResolvedRow> ResolveAsync(PreviousRows previous, CancellationToken token) =>
-        Held.ResolveAsync(previous, _deleted, token);
+        Held.ResolveAsync(previous, Deleted, token);
 
     private Recency Judge((ulong, uint) key, in ChangeStamp stamp, bool deletes, bool isTombstone)
     {
@@ -109,7 +119,7 @@ internal sealed class ChangeResolver(Uploads uploads, RecordRows rows, KeyHasher
             return Recency.Newest;
         }
 
-        if (_deleted.IsRepeatedDelete(stamp.Partition, key, deletes, isTombstone)
+        if (Deleted.IsRepeatedDelete(stamp.Partition, key, deletes, isTombstone)
             || (!deletes && _truncations.Covers(rows.Source.TableName(), stamp)))
         {
             return Recency.Outdated;
@@ -118,7 +128,7 @@ internal sealed class ChangeResolver(Uploads uploads, RecordRows rows, KeyHasher
         var recency = _order.Judge(key, stamp, isTombstone);
         if (deletes && recency != Recency.Outdated && !HasOnePartition)
         {
-            _deleted.Add(key, stamp);
+            Deleted.Add(key, stamp);
         }
 
         return recency;

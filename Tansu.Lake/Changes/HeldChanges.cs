@@ -27,6 +27,10 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
 
     public bool Contains((ulong, uint) key) => _byKey.ContainsKey(key);
 
+    /// <summary>Whether a held change may yield to one of the changes with this watermark.</summary>
+    public bool MayYieldTo(ChangeStamp watermark) =>
+        _byKey.Values.Any(changes => changes.Exists(change => change.Stamp.MayYieldTo(watermark)));
+
     public void AddDelete((ulong, uint) key, ChangeStamp stamp, bool isTombstone) =>
         Add(key, new(stamp, null, isTombstone, []));
 
@@ -85,6 +89,8 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
         {
             if (Fold(null, deleted.StampOf(key), changes) is { } result)
             {
+                result.MayBeDeleted = !changes[0].FollowsRow
+                    && changes.TrueForAll(change => deleted.MayPrecedeForgotten(change.Stamp));
                 yield return result;
             }
         }
@@ -116,9 +122,19 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
         await foreach (var (rows, found) in ReadAsync(reader, ChangeStamp.ColumnsOf(_rows!.Columns), live, token))
         {
             var stampOf = ChangeStamp.ReaderOf(rows);
-            needed.AddRange(found.Where((place, row) =>
-                _byKey.GetValueOrDefault((place.High, place.Low)) is [var first, ..]
-                && (first.Unchanged.Length > 0 || first.Stamp.YieldsTo(stampOf(row)))));
+            foreach (var (row, place) in found.Index())
+            {
+                if (_byKey.GetValueOrDefault((place.High, place.Low)) is not [var first, ..])
+                {
+                    continue;
+                }
+
+                first.FollowsRow = true;
+                if (first.Unchanged.Length > 0 || first.Stamp.YieldsTo(stampOf(row)))
+                {
+                    needed.Add(place);
+                }
+            }
         }
 
         return needed;
@@ -145,5 +161,9 @@ internal sealed class HeldChanges(TableLog log, TableLimits limits)
     }
 
     /// <summary>A change with the number of its held row; without one it deletes.</summary>
-    private sealed record Change(ChangeStamp Stamp, int? Row, bool IsTombstone, int[] Unchanged);
+    private sealed record Change(ChangeStamp Stamp, int? Row, bool IsTombstone, int[] Unchanged)
+    {
+        /// <summary>Whether the table had a row of the key before this change.</summary>
+        public bool FollowsRow { get; set; }
+    }
 }

@@ -20,20 +20,30 @@ internal sealed class KeyNotes(string prefix)
 
     public static KeyNotes Deleted { get; } = new("deleted-keys.");
 
+    /// <summary>Lists the files with older deletes: see <see cref="DeletedKeys"/>.</summary>
+    public static KeyNotes DeleteFiles { get; } = new("delete-files.");
+
     public static KeyNotes Stale { get; } = new("stale-keys.");
 
-    /// <summary>The paths of the files that a table needs.</summary>
-    public static IEnumerable<string> PathsOf(TableLog log) =>
-        new[] { Deleted, Stale }.Where(notes => notes.CountIn(log) > 0).Select(notes => notes.PathIn(log));
+    public static KeyNotes Revived { get; } = new("revived-keys.");
+
+    public string Prefix => prefix;
+
+    /// <summary>The paths of the files that a table's marks refer to.</summary>
+    public static IEnumerable<string> PathsOf(TableLog log) => new[] { Deleted, DeleteFiles, Stale, Revived }
+        .Where(notes => notes.CountIn(log) > 0).Select(notes => notes.PathIn(log));
 
     public long CountIn(TableLog log) => log.Marks.GetValueOrDefault(prefix + "count");
 
-    /// <summary>Reads the notes. A missing or corrupt file has none.</summary>
-    public async Task<Dictionary<(ulong, uint), KeyNote>> ReadAsync(TableLog log, CancellationToken token)
+    public async Task<Dictionary<(ulong, uint), KeyNote>> ReadAsync(TableLog log, CancellationToken token) =>
+        CountIn(log) > 0 ? await ReadAsync(log, PathIn(log), token) : [];
+
+    /// <summary>Reads a file's notes. A missing or corrupt file has none.</summary>
+    public static async Task<Dictionary<(ulong, uint), KeyNote>> ReadAsync(
+        TableLog log, string path, CancellationToken token)
     {
         Dictionary<(ulong, uint), KeyNote> notes = [];
-        if (CountIn(log) > 0
-            && await log.Folder.TryReadAsync(PathIn(log), token) is { Length: > sizeof(long) } content
+        if (await log.Folder.TryReadAsync(path, token) is { Length: > sizeof(long) } content
             && BitConverter.ToInt64(content) == Crc32C.Compute(content.AsSpan(sizeof(long))))
         {
             foreach (var entry in MemoryMarshal.Cast<byte, Entry>(content.AsSpan(sizeof(long))))
@@ -67,7 +77,7 @@ internal sealed class KeyNotes(string prefix)
         }
     }
 
-    private static byte[] Encode(Dictionary<(ulong, uint), KeyNote> notes)
+    public static byte[] Encode(Dictionary<(ulong, uint), KeyNote> notes)
     {
         var content = new byte[sizeof(long) + (notes.Count * Unsafe.SizeOf<Entry>())];
         var entries = MemoryMarshal.Cast<byte, Entry>(content.AsSpan(sizeof(long)));

@@ -1,19 +1,23 @@
 using Tansu.Lake.Columns;
 using Tansu.Lake.Tables;
+using Tansu.Schemas.Connect;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Changes;
 
 /// <summary>Finds the nulls that may be unchanged TOAST values: Debezium has no placeholder for most arrays.</summary>
-/// <remarks>A PostGIS geometry counts as such an array. It is a struct that begins with its bytes.</remarks>
+/// <remarks>Bit strings count as such arrays. So do PostGIS geometries: structs that begin with their bytes.</remarks>
 internal sealed class NullArrays(TableLog log)
 {
-    private const string SmallMark = "arrays-are-small", FullMark = "identity-is-full";
+    private const string SmallMark = "arrays-are-small", FullMark = "identity-is-full", LargePrefix = "large-values.";
 
     /// <summary>PostgreSQL moves a row's largest values to its TOAST table until the row has about this size.</summary>
     private const int ToastRowBytes = 2000, MinToastBytes = 128;
 
-    /// <summary>Whether no such array was ever large, so that updates need not read their previous rows.</summary>
+    /// <summary>Whether a column has had a large value, by its id, unless <see cref="_areSmall"/> covers it.</summary>
+    private readonly Dictionary<int, long> _large = [];
+
+    /// <summary>Whether no field with <see cref="OmissionSign.Shape"/> was ever large, which saves reads.</summary>
     private bool _areSmall = log.Marks.Count == 0 || log.Marks.GetValueOrDefault(SmallMark) != 0;
 
     /// <summary>Whether the last update had the old row, as with <c>REPLICA IDENTITY FULL</c>.</summary>
@@ -34,7 +38,14 @@ internal sealed class NullArrays(TableLog log)
         }
 
         var kind = slot.Leaves[^1].Column.Kind;
-        var bytes = 24L + ((long)values.Count * (kind is DataKind.Decimal or DataKind.Text ? 24 : 8));
+        var leaf = slot.Leaves[0];
+        var bytes = 24L;
+        for (var index = values.First; index < values.First + values.Count; index++)
+        {
+            var least = kind is DataKind.Decimal or DataKind.Text ? 24 : 8;
+            bytes += Math.Max(least, leaf.HasBytes ? leaf.BytesAt(index).Length : 0);
+        }
+
         return bytes >= MinToastBytes
             && bytes * rows.Columns.All.Count(column => !ColumnNames.IsReserved(column.Name)) >= ToastRowBytes;
     }
@@ -49,18 +60,16 @@ internal sealed class NullArrays(TableLog log)
         }
 
         _isFull = walker.Operation == "u" ? walker.HasOldRow : _isFull;
-        var mayOmit = !_areSmall && !_isFull && (walker.Operation == "u" || ChangesKey(record));
+        var mayOmit = !_isFull && (walker.Operation == "u" || ChangesKey(record));
         foreach (var field in walker.FieldsWithoutPlaceholder)
         {
-            if (bindings[field]?.Position is not { } position)
+            if (bindings[field.Index]?.Position is not { } position)
             {
                 continue;
             }
 
             var slot = rows.Rows.Root.Parts[position];
-            var count = slot.Leaves[0].LastRowValues;
-            _areSmall = _areSmall && !MayBeToasted(rows.Rows, position, (slot.Leaves[0].ValueCount - count, count));
-            if (mayOmit && slot.Leaves[^1].Levels[^1] < slot.Level)
+            if (WasEverLarge(rows.Rows, position, field.Sign) && mayOmit && slot.Leaves[^1].Levels[^1] < slot.Level)
             {
                 positions = [.. positions, position];
             }
@@ -78,6 +87,14 @@ internal sealed class NullArrays(TableLog log)
                 change.Marks[mark] = isSet ? 1 : 0;
             }
         }
+
+        foreach (var (id, state) in _large)
+        {
+            if (state != log.Marks.GetValueOrDefault(LargePrefix + id))
+            {
+                change.Marks[LargePrefix + id] = state;
+            }
+        }
     }
 
     /// <summary>Debezium sends an update of the key as a delete, and an insert with this header.</summary>
@@ -92,5 +109,39 @@ internal sealed class NullArrays(TableLog log)
         }
 
         return false;
+    }
+
+    private static bool EndsWithAddressesOrRanges(Leaf leaf, int count)
+    {
+        while (count > 0 && OmittedField.IsAddressOrRange(leaf.BytesAt(leaf.ValueCount - count)))
+        {
+            count--;
+        }
+
+        return count == 0;
+    }
+
+    /// <summary>Whether the last row or an earlier one had a value that Debezium may omit from this column.</summary>
+    private bool WasEverLarge(Rows rows, int position, OmissionSign sign)
+    {
+        var slot = rows.Root.Parts[position];
+        var leaf = slot.Leaves[0];
+        var count = leaf.LastRowValues;
+        if (sign == OmissionSign.Shape)
+        {
+            _areSmall = _areSmall && !MayBeToasted(rows, position, (leaf.ValueCount - count, count));
+            return !_areSmall;
+        }
+
+        var id = slot.Column.Id;
+        if (!_large.TryGetValue(id, out var state))
+        {
+            state = log.Marks.GetValueOrDefault(LargePrefix + id);
+        }
+
+        var wasLarge = state != 0 || ((sign != OmissionSign.Values || EndsWithAddressesOrRanges(leaf, count))
+            && MayBeToasted(rows, position, (leaf.ValueCount - count, count)));
+        _large[id] = wasLarge ? 1 : 0;
+        return wasLarge;
     }
 }

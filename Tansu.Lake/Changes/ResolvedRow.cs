@@ -14,6 +14,9 @@ internal sealed class ResolvedRow(RowCells cells, int row, int[] unchanged, Reso
         .Where(position => !cells.IsNull(row, position) || previous?.MayBeToasted(position) != false)
         .ToDictionary(position => position, position => previous?.ValueOf(position));
 
+    /// <summary>Whether the row is new, and older than deletes that the table has forgotten.</summary>
+    public bool MayBeDeleted { get; set; }
+
     /// <summary>Adds the row. Returns false if one of its unchanged values is missing or uncertain.</summary>
     public bool AddTo(Rows target)
     {

@@ -4,9 +4,9 @@ using Tansu.Lake.Tables;
 namespace Tansu.Lake.Changes;
 
 /// <summary>Tracks the keys whose rows lack a change or a value, until a later change repairs them.</summary>
-internal sealed class StaleKeys(Uploads uploads)
+internal sealed class StaleKeys(Uploads uploads, KeyNotes list)
 {
-    private const string DeadPrefix = "stale-keys.dead.", UnsentPrefix = "stale-keys.unsent.";
+    private const string Dead = "dead.", Unsent = "unsent.";
     private const string UntrackedMark = "stale-keys.untracked";
 
     private readonly TableLog _log = uploads.Log;
@@ -15,23 +15,30 @@ internal sealed class StaleKeys(Uploads uploads)
     private bool _hasChanged;
 
     /// <summary>Whether <see cref="LoadAsync"/> must precede the first record.</summary>
-    public bool NeedsLoading { get; private set; } = KeyNotes.Stale.CountIn(uploads.Log) > 0;
+    public bool NeedsLoading { get; private set; } = list.CountIn(uploads.Log) > 0;
 
     public long Bytes => (long)_notes.Count * KeyNotes.NoteBytes;
 
     /// <summary>Describes the stale rows of a table.</summary>
     public static IEnumerable<string> ProblemsOf(TableLog log)
     {
-        if (Describe(DeadPrefix) is { } dead)
+        if (Describe(KeyNotes.Stale.Prefix + Dead) is { } dead)
         {
             yield return $"rows are stale or missing because their changes became dead letters ({dead}). "
                 + "Fix the cause shown in the dead-letter table, then update or snapshot those rows at the source.";
         }
 
-        if (Describe(UnsentPrefix) is { } unsent)
+        if (Describe(KeyNotes.Stale.Prefix + Unsent) is { } unsent)
         {
             yield return $"rows may have wrong values because the source did not send them ({unsent}); kafka_rest "
                 + "lists the columns. Set REPLICA IDENTITY FULL, then update or snapshot those rows at the source.";
+        }
+
+        if (Describe(KeyNotes.Revived.Prefix + Unsent) is { } revived)
+        {
+            yield return "deleted rows may be back because their changes are older than deletes that the table no "
+                + $"longer remembers ({revived}). Update those rows at the source, or produce a tombstone for each "
+                + "key that the source lacks.";
         }
 
         if (log.Marks.GetValueOrDefault(UntrackedMark) is > 0 and var untracked)
@@ -48,9 +55,9 @@ internal sealed class StaleKeys(Uploads uploads)
 
     public async Task LoadAsync(CancellationToken token)
     {
-        await _log.Memory.ExpectAsync(KeyNotes.Stale.CountIn(_log) * KeyNotes.NoteBytes, token);
-        _notes = await KeyNotes.Stale.ReadAsync(_log, token);
-        _untracked = KeyNotes.Stale.CountIn(_log) - _notes.Count;
+        await _log.Memory.ExpectAsync(list.CountIn(_log) * KeyNotes.NoteBytes, token);
+        _notes = await list.ReadAsync(_log, token);
+        _untracked = list.CountIn(_log) - _notes.Count;
         NeedsLoading = false;
     }
 
@@ -70,7 +77,7 @@ internal sealed class StaleKeys(Uploads uploads)
         }
     }
 
-    /// <summary>Notes that the last of these rows lacks a value.</summary>
+    /// <summary>Notes that the last of these rows may differ from the source.</summary>
     public void AddLastRow(Rows rows, KeyHasher hasher)
     {
         var last = rows.Count - 1;
@@ -110,16 +117,18 @@ internal sealed class StaleKeys(Uploads uploads)
             return;
         }
 
-        change.Marks[UntrackedMark] = _log.Marks.GetValueOrDefault(UntrackedMark) + _untracked;
-        foreach (var prefix in new[] { DeadPrefix, UnsentPrefix })
+        change.Marks[UntrackedMark] =
+            change.Marks.GetValueOrDefault(UntrackedMark, _log.Marks.GetValueOrDefault(UntrackedMark)) + _untracked;
+        foreach (var kind in new[] { Dead, Unsent })
         {
-            List<KeyNote> notes = [.. _notes.Values.Where(note => note.IsDeadLetter == (prefix == DeadPrefix))];
+            var prefix = list.Prefix + kind;
+            List<KeyNote> notes = [.. _notes.Values.Where(note => note.IsDeadLetter == (kind == Dead))];
             var first = notes.DefaultIfEmpty().MinBy(note => (note.Stamp.Partition, note.Offset));
             change.Marks[prefix + "count"] = notes.Count;
             change.Marks[prefix + "partition"] = first.Stamp.Partition;
             change.Marks[prefix + "offset"] = first.Offset;
         }
 
-        await KeyNotes.Stale.WriteAsync(_notes, uploads, change, token);
+        await list.WriteAsync(_notes, uploads, change, token);
     }
 }

@@ -82,7 +82,7 @@ public sealed partial class RecordRows
 
     private RowEffect AddJsonChange(in KafkaRecord record)
     {
-        using var document = Parse(record.Value!.Value) ?? throw new SchemaException(
+        using var document = Parse(ConnectJson.WithoutOldRow(record.Value!.Value)) ?? throw new SchemaException(
             $"the value has no schema id, and cannot be parsed as JSON within {Rows.MaxRowBytes >> 20} MiB");
         var change = ConnectJson.Split(document.RootElement);
         Source.Read(change.Payload);

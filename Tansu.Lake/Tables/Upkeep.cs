@@ -24,7 +24,7 @@ internal sealed class Upkeep(
     private readonly Uploads _uploads = new(log, new(settings.MemoryBytes));
 
     /// <summary>The work files that the table needs besides its key index.</summary>
-    public IEnumerable<string> KeptPaths { get; init; } = [];
+    public required Func<Task<IEnumerable<string>>> KeptPathsAsync { get; init; }
 
     /// <summary>Whether the last round has left work because of a limit.</summary>
     public bool HasMore { get; private set; }
@@ -253,7 +253,7 @@ internal sealed class Upkeep(
         }
 
         HashSet<long> needed = settings.IsUpsert ? [.. (await KeyIndexRoot.PathsAsync(log, token)).Select(HashOf)] : [];
-        needed.UnionWith(KeptPaths.Select(HashOf));
+        needed.UnionWith((await KeptPathsAsync()).Select(HashOf));
         await foreach (var path in sweptEpoch > 0 ? log.NeededAsync(since, token) : AsyncEnumerable.Empty<string>())
         {
             needed.Add(HashOf(path));

@@ -1,4 +1,5 @@
 using Tansu.Lake.Changes;
+using Tansu.Lake.Columns;
 using Tansu.Lake.Tables;
 
 namespace Tansu.Lake.Writing;
@@ -10,10 +11,10 @@ public static class RowProblems
     private const string OnlyDeadMark = "dead-letters.only", DeadTimeMark = "dead-letters.ms";
     private const string UnfitTimeMark = "unfit-rows.ms";
 
-    /// <summary>The mark with the number of all rows that were written with a value that does not fit.</summary>
-    internal const string UnfitMark = "unfit-rows";
+    /// <summary>The most split fields that a problem lists. The metadata log stores its text.</summary>
+    private const int MaxListedFields = 3;
 
-    /// <summary>An unfit value is not lost, and a keyless event names no row, so they count for a day.</summary>
+    /// <summary>No record can repair a keyless event or an appended row, so they count for a day.</summary>
     private const long ReportedMs = TimeSpan.MillisecondsPerDay;
 
     /// <summary>Whether a reported problem is about rows, and not about writing the table.</summary>
@@ -38,13 +39,13 @@ public static class RowProblems
             change.Marks[DeadTimeMark] = change.Time.ToUnixTimeMilliseconds();
         }
 
-        if (change.Marks.ContainsKey(UnfitMark))
+        if (change.Marks.ContainsKey(UnfitRows.CountMark))
         {
             change.Marks[UnfitTimeMark] = change.Time.ToUnixTimeMilliseconds();
         }
     }
 
-    internal static string Of(TableLog log, DateTimeOffset now)
+    internal static string Of(TableLog log, TableSettings settings, DateTimeOffset now)
     {
         List<string> problems = [.. PrimaryKeys.ProblemsOf(log), .. StaleKeys.ProblemsOf(log)];
         var dead = log.Marks.GetValueOrDefault(DeadLetters.CountMark);
@@ -55,10 +56,19 @@ public static class RowProblems
                 + "The console and the dead-letter table show the reasons.");
         }
 
-        if (IsRecent(UnfitTimeMark))
+        if (settings.IsUpsert ? log.Status.Rows > 0 && UnfitRows.MayRemainIn(log) : IsRecent(UnfitTimeMark))
         {
             problems.Add("rows have values that do not fit their columns "
-                + $"({log.Marks.GetValueOrDefault(UnfitMark)} so far). Query the rows where kafka_rest is not null.");
+                + $"({log.Marks.GetValueOrDefault(UnfitRows.CountMark)} so far). "
+                + "Query the rows where kafka_rest is not null"
+                + (settings.IsUpsert ? ", then correct or delete them at the source." : "."));
+        }
+
+        if (settings.ReadsChanges && log.Status.Rows > 0 && SplitFieldsOf(log.Columns!.All, "") is [_, ..] split)
+        {
+            problems.Add("values are split between columns because their type changed at the source, and the format "
+                + $"cannot convert a column (count: {split.Count}; {string.Join("; ", split.Take(MaxListedFields))}). "
+                + "Query them with coalesce. To merge them, snapshot the source into a new topic and table.");
         }
 
         return problems.Count == 0 ? "" : Opening + string.Join(" Also, ", problems);
@@ -66,4 +76,14 @@ public static class RowProblems
         bool IsRecent(string mark) => log.Marks.GetValueOrDefault(mark) is > 0 and var timeMs
             && now.ToUnixTimeMilliseconds() - timeMs < ReportedMs;
     }
+
+    /// <summary>Describes each field that has several columns, at any depth.</summary>
+    private static List<string> SplitFieldsOf(IReadOnlyList<Column> columns, string path) =>
+    [
+        .. columns.Where(column => path.Length > 0 || !ColumnNames.IsReserved(column.Name))
+            .GroupBy(column => ColumnNames.OriginOf(column).Field)
+            .SelectMany(same => same.ToArray() is [var first, .., var last]
+                ? [$"{path}{first.Name} is null in the rows that have {path}{last.Name}"]
+                : SplitFieldsOf(same.First().Parts, $"{path}{same.First().Name}.")),
+    ];
 }

@@ -49,7 +49,7 @@ public sealed class Table
         static _ => Task.FromResult(true);
 
     /// <summary>The reason why rows or values are missing; empty for none.</summary>
-    public string RowProblem => RowProblems.Of(_log, _clock.GetUtcNow());
+    public string RowProblem => RowProblems.Of(_log, _settings, _clock.GetUtcNow());
 
     /// <summary>The snapshots and columns of the metadata, each of which takes about 3 KiB of memory.</summary>
     public int MetadataItems => _log.Snapshots + (_log.Columns?.LastId ?? 0);
@@ -111,7 +111,8 @@ public sealed class Table
             async () =>
             {
                 var upkeep = UpkeepOf(_log, _settings);
-                if (!await upkeep.RunAsync(sweeps, cancellationToken))
+                if (!await upkeep.RunAsync(sweeps, cancellationToken)
+                    || !await Rhythm.Unfit.CheckAsync(_log, _settings, _clock, cancellationToken))
                 {
                     return false;
                 }
@@ -124,8 +125,11 @@ public sealed class Table
             },
             cancellationToken);
 
-        Upkeep UpkeepOf(TableLog log, TableSettings settings) =>
-            new(log, settings, _clock, AreSettingsCurrentAsync) { KeptPaths = KeyNotes.PathsOf(log) };
+        Upkeep UpkeepOf(TableLog log, TableSettings settings) => new(log, settings, _clock, AreSettingsCurrentAsync)
+        {
+            KeptPathsAsync = async () =>
+                KeyNotes.PathsOf(log).Concat(await DeletedKeys.PathsAsync(log, cancellationToken)),
+        };
     }
 
     /// <summary>
@@ -168,7 +172,7 @@ public sealed class Table
             {
                 await rewind.RemoveAsync(_log, change, lost, token);
                 Truncations.Forget(_log, change);
-                KeyNotes.Deleted.Forget(_log, change);
+                DeletedKeys.Forget(_log, change);
             }
 
             foreach (var (partition, offset) in restarts)

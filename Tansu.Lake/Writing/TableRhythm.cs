@@ -19,6 +19,8 @@ public sealed class TableRhythm(int headStart = 0)
     /// <summary>The partitions of the last commit of records, also while its files are written.</summary>
     public int LastPartitions { get; internal set; }
 
+    internal UnfitRows Unfit { get; } = new();
+
     internal bool HasUpkeepLeft { get; set; }
 
     internal void NoteCommit(int files) => _commits += 1 + (files / FilesPerCommit);

@@ -86,7 +86,7 @@ public sealed class TableWriter : IDisposable
     /// <param name="cancellationToken">Abandons an upload.</param>
     public ValueTask AddAsync(KafkaRecord record, string? problem, CancellationToken cancellationToken)
     {
-        if (_changes.Stale.NeedsLoading)
+        if (_changes.Stale.NeedsLoading || _changes.Revived.NeedsLoading)
         {
             return LoadAndAddAsync(record, problem, cancellationToken);
         }
@@ -100,7 +100,7 @@ public sealed class TableWriter : IDisposable
             (_deadLetters ??= new(_log.Dialect, _limits)).Add(record, reason);
         }
 
-        return _rows.Rows.Bytes >= _limits.GroupBytes || _upserts?.Keys.IsFull == true
+        return _rows.Rows.Bytes >= _limits.GroupBytes || _upserts?.Keys.IsFull == true || _changes.Deleted.IsFull
             ? new(FlushAsync(isLast: false, cancellationToken))
             : default;
     }
@@ -154,6 +154,7 @@ public sealed class TableWriter : IDisposable
     private async ValueTask LoadAndAddAsync(KafkaRecord record, string? problem, CancellationToken token)
     {
         await _changes.Stale.LoadAsync(token);
+        await _changes.Revived.LoadAsync(token);
         await AddAsync(record, problem, token);
     }
 
@@ -269,6 +270,11 @@ public sealed class TableWriter : IDisposable
         var hadFailed = _hasFailed;
         _hasFailed = true;
         await (_upserts?.Keys.IsFull == true ? _upserts.Keys.SpillAsync(token) : Task.CompletedTask);
+        if (_changes.Deleted.IsFull)
+        {
+            await _changes.Deleted.SpillAsync(token);
+        }
+
         _changes.Held.TakeFrom(_rows.Rows);
         await _output.WriteAsync(_rows.Rows, _labels, isLast, token);
         _hasFailed = hadFailed;
@@ -284,6 +290,11 @@ public sealed class TableWriter : IDisposable
             if (!row.AddTo(_rows.Rows))
             {
                 _changes.Stale.AddLastRow(_rows.Rows, _translator.Hasher);
+            }
+
+            if (row.MayBeDeleted)
+            {
+                _changes.Revived.AddLastRow(_rows.Rows, _translator.Hasher);
             }
 
             if (PlaceLastRow() is { } reason)
@@ -321,10 +332,11 @@ public sealed class TableWriter : IDisposable
 
         _translator.Mark(change);
         await _changes.Stale.StoreAsync(change, token);
+        await _changes.Revived.StoreAsync(change, token);
         await _uploads.FinishAsync();
         if (_rows.UnfitRows > 0)
         {
-            change.Marks[RowProblems.UnfitMark] = _log.Marks.GetValueOrDefault(RowProblems.UnfitMark) + _rows.UnfitRows;
+            change.Marks[UnfitRows.CountMark] = _log.Marks.GetValueOrDefault(UnfitRows.CountMark) + _rows.UnfitRows;
         }
 
         if (change.Added.Count + change.Removed.Count <= _limits.Files)

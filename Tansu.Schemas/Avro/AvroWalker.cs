@@ -81,7 +81,10 @@ internal sealed class AvroWalker : DatumWalker
                     Connect = ConnectType.Of(type.Source, "connect.name"),
                 };
             case AvroKind.Array when MayNest(1, depth):
-                return new(name, DataKind.List, type, NodeOf("element", type.Parts[0], depth + 1));
+                return new(name, DataKind.List, type, NodeOf("element", type.Parts[0], depth + 1))
+                {
+                    Connect = ConnectType.Of(type.Source, "connect.name"),
+                };
             case AvroKind.Map when MayNest(2, depth):
                 var key = ScalarOf("key", new(AvroKind.String));
                 return new(name, DataKind.Map, type, key, NodeOf("value", type.Parts[0], depth + 1));

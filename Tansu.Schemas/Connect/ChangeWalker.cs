@@ -38,8 +38,7 @@ public sealed class ChangeWalker : DatumWalker
         _events = events;
         var row = after < 0 ? new DataType("after", DataKind.Struct) : fields[after];
         var others = Array.ConvertAll(fields, one => source?.SinkOf(one) ?? UnusedSink.Instance);
-        FieldsWithoutPlaceholder =
-            [.. row.Parts.Index().Where(one => LacksPlaceholder(one.Item)).Select(one => one.Index)];
+        FieldsWithoutPlaceholder = [.. row.Parts.Select(OmittedField.Of).OfType<OmittedField>()];
         if (FieldsWithoutPlaceholder.Count > 0
             && Array.FindIndex(fields, one => one.Name == "before") is >= 0 and var before)
         {
@@ -58,8 +57,8 @@ public sealed class ChangeWalker : DatumWalker
     /// <summary>Whether the last event had a row.</summary>
     public bool HasRow => _envelope.Row.HasBegun;
 
-    /// <summary>The indexes of the row's fields whose unchanged TOAST values Debezium sends as null.</summary>
-    public List<int> FieldsWithoutPlaceholder { get; }
+    /// <summary>The row's fields whose unchanged TOAST values Debezium may send as null.</summary>
+    public List<OmittedField> FieldsWithoutPlaceholder { get; }
 
     /// <summary>Whether the last event had a row <c>before</c>. Only known for rows with such fields.</summary>
     public bool HasOldRow => _before.HasBegun;
@@ -91,18 +90,6 @@ public sealed class ChangeWalker : DatumWalker
         Rest.Clear();
         _events.Walk(datum, isFramed, _envelope);
     }
-
-    private static bool LacksPlaceholder(DataType type) => type is not { Kind: DataKind.List, Parts: [var item] }
-        ? type.Parts is [{ Name: "wkb" }, { Name: "srid" }, ..]
-        : item is not
-        {
-            Kind: DataKind.Int or DataKind.Long or DataKind.Text or DataKind.Bytes or DataKind.Date,
-            Connect: null or
-            {
-                IsShort: false,
-                Name: "" or "io.debezium.data.Json" or "io.debezium.data.Uuid" or LogicalValues.Debezium + "Date",
-            },
-        };
 
     private sealed class Presence : UnusedSink
     {

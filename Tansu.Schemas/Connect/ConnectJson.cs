@@ -10,6 +10,9 @@ namespace Tansu.Schemas.Connect;
 /// <param name="Payload">The data.</param>
 public readonly record struct ConnectJson(JsonElement Schema, JsonElement Payload)
 {
+    /// <summary>An event up to this length is far below every memory limit, so a second pass is not worth it.</summary>
+    private const int SmallEventBytes = 16 << 10;
+
     /// <summary>The field <c>op</c> of a change event; empty if it has none.</summary>
     public string Operation => WordOf(Payload, "op") switch
     {
@@ -33,4 +36,37 @@ public readonly record struct ConnectJson(JsonElement Schema, JsonElement Payloa
         && whole.GetPropertyCount() == (schema.ValueKind is JsonValueKind.Object or JsonValueKind.Null ? 2 : 1)
             ? new(schema, payload)
             : new(default, whole);
+
+    /// <summary>Empties the unused row <c>before</c> of a large event, so that it counts toward no limit.</summary>
+    public static ReadOnlyMemory<byte> WithoutOldRow(ReadOnlyMemory<byte> change)
+    {
+        var reader = new Utf8JsonReader(change.Span);
+        try
+        {
+            while (change.Length > SmallEventBytes && reader.Read())
+            {
+                if (reader.TokenType != JsonTokenType.PropertyName || reader.ValueSpan.SequenceEqual("payload"u8))
+                {
+                    continue;
+                }
+
+                var isOldRow = reader.ValueSpan.SequenceEqual("before"u8);
+                reader.Read();
+                var start = (int)reader.BytesConsumed;
+                reader.Skip();
+                if (isOldRow)
+                {
+                    return reader.TokenType == JsonTokenType.EndObject
+                        ? (byte[])[.. change.Span[..start], .. change.Span[(int)reader.TokenStartIndex..]]
+                        : change;
+                }
+            }
+        }
+        catch (JsonException)
+        {
+            // The caller's parser rejects the event.
+        }
+
+        return change;
+    }
 }

@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using System.Globalization;
+using System.Numerics;
 using System.Text;
 using Tansu.Schemas.Json;
 using Tansu.Schemas.Values;
@@ -108,16 +109,16 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
 
     private static LogicalValues Of(DataType source, bool mayBeText) => source switch
     {
-        { Connect: { IsDecimal: true } notes } when mayBeText && (source.IsJson || source.Kind == DataKind.Bytes)
-            && Math.Max(notes.Precision - Math.Min(0, notes.Scale), notes.Scale) > Decimals.MaxPrecision =>
+        { Connect: { IsDecimal: true } notes } when (source.IsJson || source.Kind == DataKind.Bytes)
+            && (notes.Scale > Decimals.MaxPrecision
+                || (mayBeText && notes.Precision - Math.Min(0, notes.Scale) > Decimals.MaxPrecision)) =>
             new FixedScale(new(source.Name, DataKind.Text), source.IsJson, notes.Scale),
         { Kind: DataKind.Int or DataKind.Long } when UnitOf(source.Connect?.Name) is var (kind, unitNanos) =>
             new Counted(new(source.Name, kind), unitNanos),
         { Kind: DataKind.Text, Connect.Name: Debezium + "ZonedTimestamp" } =>
             new Zoned(new(source.Name, DataKind.Timestamp)),
         { Kind: DataKind.Decimal } => new(DecimalOf(source.Name, source.Scale)),
-        { Connect: { IsDecimal: true, Scale: <= Decimals.MaxPrecision and var scale } }
-            when source.IsJson || source.Kind == DataKind.Bytes =>
+        { Connect: { IsDecimal: true, Scale: var scale } } when source.IsJson || source.Kind == DataKind.Bytes =>
             new FixedScale(DecimalOf(source.Name, scale), source.IsJson, scale),
         { Kind: DataKind.Text, IsJson: false, Connect.IsBytes: true } => new Encoded(new(source.Name, DataKind.Bytes)),
 
@@ -238,27 +239,59 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
 
     private sealed class FixedScale(DataType type, bool isJson, int scale) : LogicalValues(type)
     {
+        /// <summary>The bytes of PostgreSQL's largest number with a negative scale, as Debezium pads it.</summary>
+        private const int MaxPaddedBytes = 1300;
+
+        /// <summary>
+        /// Debezium reads PostgreSQL's 11-bit scale as unsigned, so -2 arrives as 2046. The values are integers with
+        /// that many zeros after the point.
+        /// </summary>
+        private bool IsPadded => scale is >= 1048 and < 2048;
+
         public override void Bytes(ReadOnlySpan<byte> value)
         {
+            var places = IsPadded ? 0 : Math.Max(0, scale);
             if (!isJson)
             {
-                Digits(value, scale, Type);
+                Write(value);
             }
             else if (value is [(byte)'"', .. var text, _])
             {
                 if (DecodeOrKeep(PlainJson.Unescape(text)) is { } bytes)
                 {
-                    Digits(bytes, scale, Type);
+                    Write(bytes);
                 }
             }
-            else if (Written.Unscaled(Encoding.UTF8.GetString(value), Math.Max(0, scale)) is { } number)
+            else if (Written.Unscaled(Encoding.UTF8.GetString(Unpadded(value)), places) is { } number)
             {
-                Digits(number.ToByteArray(isBigEndian: true), Math.Max(0, scale), Type);
+                Digits(number.ToByteArray(isBigEndian: true), places, Type);
             }
             else
             {
                 Keep(value);
             }
+        }
+
+        // Java prints a zero of this scale as 0E-2046.
+        private ReadOnlySpan<byte> Unpadded(ReadOnlySpan<byte> number) => !IsPadded ? number
+            : number.StartsWith("0E"u8) ? "0"u8
+            : number.TrimEnd((byte)'0') is [.. var whole, (byte)'.'] ? whole
+            : number;
+
+        private void Write(ReadOnlySpan<byte> unscaled)
+        {
+            if (IsPadded && unscaled.Length is > 0 and <= MaxPaddedBytes)
+            {
+                var padded = new BigInteger(unscaled, isBigEndian: true);
+                var whole = BigInteger.DivRem(padded, BigInteger.Pow(10, scale), out var fraction);
+                if (fraction.IsZero)
+                {
+                    Digits(whole.ToByteArray(isBigEndian: true), 0, Type);
+                    return;
+                }
+            }
+
+            Digits(unscaled, scale, Type);
         }
     }
 

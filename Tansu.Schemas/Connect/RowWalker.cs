@@ -42,7 +42,7 @@ public sealed class RowWalker : DatumWalker
             : plain;
 
         static bool HasLogicalType(DataType type) =>
-            type.Connect is { IsShort: false } || type.Parts.Any(HasLogicalType);
+            type.Connect is { IsShort: false } and not { Name: "", IsBytes: false } || type.Parts.Any(HasLogicalType);
     }
 
     private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)

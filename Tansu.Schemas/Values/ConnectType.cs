@@ -17,6 +17,9 @@ internal sealed record ConnectType(string Name, bool IsBytes, int Scale)
     /// <summary>Whether the values are integers of 16 bits.</summary>
     public bool IsShort { get; init; }
 
+    /// <summary>The source's name of an array type, if Debezium propagates it; else empty.</summary>
+    public string ArrayType { get; init; } = "";
+
     public bool IsDecimal => Name == "org.apache.kafka.connect.data.Decimal";
 
     /// <summary>Reads the notes in the definition of a type; null if it has none.</summary>
@@ -27,12 +30,15 @@ internal sealed record ConnectType(string Name, bool IsBytes, int Scale)
     {
         var (name, literal) = (WordOf(type, nameKey), WordOf(type, prefix + "type"));
         var parameters = MemberOf(type, prefix + "parameters");
-        return literal is "bytes" or "int16" || name.StartsWith("io.debezium.", StringComparison.Ordinal)
+        var arrayType = WordOf(type, "type") == "array" ? WordOf(parameters, "__debezium.source.column.type") : "";
+        return literal is "bytes" or "int16" || arrayType.Length > 0
+            || name.StartsWith("io.debezium.", StringComparison.Ordinal)
             || name.StartsWith("org.apache.kafka.connect.", StringComparison.Ordinal)
             ? new(name, literal == "bytes", NumberOf("scale"))
             {
                 Precision = NumberOf("connect.decimal.precision"),
                 IsShort = literal == "int16",
+                ArrayType = arrayType,
             }
             : null;
 

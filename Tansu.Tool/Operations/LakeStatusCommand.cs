@@ -68,7 +68,7 @@ internal sealed class LakeStatusCommand(OperationClient operations, CommandOutpu
                 $"table {table.Topic}: {table.ExpiredLag} offsets are past retention but not yet in the table");
         }
 
-        if (table is { DeadLetters: > 0, Mode: not "append" })
+        if (table is { DeadLetters: > 0, Mode: "upsert" })
         {
             output.Notice($"table {table.Topic}: a key whose newest record is a dead letter has no row");
         }

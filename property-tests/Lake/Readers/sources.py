@@ -173,6 +173,9 @@ def differences(source: Source, lake: str, wanted: list[dict[str, Any]], problem
                 value = places[0] if places and kind.lacks_placeholder else None
             if normal(kind, value) != normal(kind, expected):
                 yield f"row {row['n']} has {value!a:.80} instead of {expected!a:.80} in {name} {kind.name}; rest {rest}"
+    suffixed = [column for row in rows[:1] for column in row if "_" in column and not column.startswith("kafka_")]
+    if not source.is_flat and bool(suffixed) != ("split between columns" in problem):
+        yield f"has the problem {problem!a} with the further columns {suffixed}"
     rests = "".join(row.get("kafka_rest") or "" for row in rows)
     if (UNAVAILABLE in rests) != ("did not send" in problem) or (rests and not problem) or "dead letter" in problem:
         yield f"has the problem {problem!a} with {rests!a:.200} in kafka_rest"

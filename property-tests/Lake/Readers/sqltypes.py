@@ -135,6 +135,8 @@ POSTGRES = {one.name: one for one in COMMON + [
     SqlType("real", sometimes(REALS, "NaN", "-Infinity"), single),
     SqlType("float8", sometimes(REALS, "NaN", "Infinity", "5e-324"), double),
     SqlType("numeric", sometimes(decimals(20, 5), "1e40", "-1e-40", "1.50"), number),
+    SqlType("numeric(5,-2)", one_of("0", "12300", "-9999900"), number),
+    SqlType("inet", lambda random: ".".join(map(str, random.randbytes(4))), str),
     SqlType("bytea", lambda random: "\\x" + long_text(random), binary),
     SqlType("jsonb", documents, document),
     SqlType("uuid", uuids, str),
@@ -145,7 +147,9 @@ POSTGRES = {one.name: one for one in COMMON + [
     SqlType("timestamptz", sometimes(timestamps(1600, 9999), "infinity", "-infinity"), instant),
 ]}
 POSTGRES |= {f"{name}[]": array_of(POSTGRES[name], False) for name in ["int", "bigint", "varchar(40)", "uuid"]}
-POSTGRES |= {f"{name}[]": array_of(POSTGRES[name], True) for name in ["smallint", "float8", "decimal(12,2)", "numeric"]}
+POSTGRES |= {
+    f"{name}[]": array_of(POSTGRES[name], True) for name in ["smallint", "float8", "decimal(12,2)", "numeric", "inet"]
+}
 MYSQL = {one.name: one for one in COMMON + [
     SqlType("tinyint", integers(-128, 127), number, ("int",)),
     SqlType("int unsigned", integers(0, 2**32 - 1), number, ("bigint",)),

@@ -92,6 +92,12 @@ type Feed(kind, ?readsChanges: bool) =
     member _.Lake = lake
     member _.Table = Writer(lake, kind, settings).Table
 
+    /// Runs the maintenance of a restarted broker some days later, and returns the table's problem.
+    member this.ProblemLater() =
+        lake.Clock.Now <- lake.Clock.Now.AddDays 9.0
+        Expect.isTrue (wait (this.Table.MaintainAsync none)) "the maintenance"
+        this.Table.RowProblem
+
     member _.Send(changes: Change list) =
         commit [
             for one in changes do

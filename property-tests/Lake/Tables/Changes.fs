@@ -94,6 +94,10 @@ let private examples () =
 
     let cents = money + ",'connect.parameters':{'scale':'2'}"
 
+    // Debezium sends PostgreSQL's numeric(5,-2) with the scale 2046.
+    let padded = (-12300I * 10I ** 2046).ToByteArray(isBigEndian = true)
+    let paddedText = String.concat "" [ for code in padded -> $"\\u%04x{code}" ]
+
     let variable =
         "'struct','fields':[{'field':'scale','type':'int32'},{'field':'value','type':'bytes'}]"
 
@@ -110,6 +114,15 @@ let private examples () =
         scaled 2 "'/j4='", "Decimal(38,2)", "-4.50"
         scaled 2 "12345678901234567890.1", "Decimal(38,2)", "12345678901234567890.10"
         scaled -2 "'AQ=='", "Decimal(38,0)", "100"
+        scaled 2046 $"'{Convert.ToBase64String padded}'", "Text", "'-12300'"
+        scaled 2046 ("12300." + String('0', 2046)), "Text", "'12300'"
+        scaled 2046 "0E-2046", "Text", "'0'"
+        ofAvro
+            ("'bytes','logicalType':'decimal','precision':5,'scale':2046,"
+             + $"'connect.name':{money},'connect.parameters':{{'scale':'2046'}}")
+            $"'{paddedText}'",
+        "Text",
+        "'-12300'"
         connect variable "{'scale':3,'value':'AcI='}", "Text", "'0.450'"
         connect "'bytes'" "'AAE='", "Bytes", "'AAE='"
         connect "'double'" "'-Infinity'", "Double", "'-Infinity'"

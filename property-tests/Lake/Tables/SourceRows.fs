@@ -54,7 +54,7 @@ let tests =
                 feed.Send [ typed [ "v", decimalOf 65 30 ] 1 "{'v':150000000}" ]
                 Expect.equal (feed.Rows "v,kafka_rest") [ expected ] "the row")
 
-        forFormats "keyless events and unfit values are a problem for a day, or while the table is empty" (fun kind ->
+        forFormats "keyless events are a problem for a day, or while the table is empty" (fun kind ->
             let feed = Feed kind
 
             let problemAfter (hours: float) changes =
@@ -68,9 +68,162 @@ let tests =
                 "an empty table"
 
             Expect.isEmpty (problemAfter 0.0 [ event "c" 1 "{'v':1}" ]) "with a row"
-            let both = [ { keyed 2 "{}" with Key = null }; typed [ "v", "'int32'" ] 1 "{'v':'x'}" ]
-            Expect.isMatch (problemAfter 23.0 both) "2 so far.*1 so far.*kafka_rest" "within a day"
+            Expect.isMatch (problemAfter 23.0 [ { keyed 2 "{}" with Key = null } ]) "2 so far" "within a day"
             Expect.isEmpty (problemAfter 2.0 [ event "d" 1 "null" ]) "after a day")
+
+        forKinds "unfit values are a problem until their last row is repaired" (fun kind ->
+            let feed, update = Feed kind, typed [ "v", "'int32'"; "t", "'string'" ]
+            let unfit = "do not fit.*kafka_rest.*correct or delete"
+
+            for changes, expected in
+                [
+                    [ for id in 1..3000 -> update id (if id > 200 then "{'v':1}" else "{'v':'x'}") ], unfit
+                    [ for id in 2..200 -> update id "{'v':1}" ], unfit
+                    [ keyed 1 null ], "^$"
+                    [ update 2 "{'v':'x'}" ], unfit
+                    [ update 2 $"{{'v':1,'t':'{placeholder}'}}" ], "^(?!.*do not fit).*did not send"
+                ] do
+                feed.Send changes
+                Expect.isMatch (feed.ProblemLater()) expected "the problem")
+
+        forFormats "a field with two columns is a problem, and a widened column is not" (fun kind ->
+            let split = "v is null in the rows that have v_"
+
+            for before, after, value, expected in
+                [
+                    "'int32'", "'int64'", "1", "^$"
+                    "'float'", "'double'", "1", "^$"
+                    decimalOf 10 2, decimalOf 50 2, "1", "^$"
+                    decimalOf 10 2, decimalOf 12 4, "1", split + "decimal.*coalesce.*new topic"
+                    decimalOf 10 2, decimalOf 50 40, "1", split + "string"
+                    "'int32'", "'double'", "1", split + "double"
+                    structOf [ "a", "'int32'" ], structOf [ "a", "'double'" ], "{'a':1}", "v.a is null.*v.a_double"
+                ] do
+                let feed = Feed kind
+
+                for id, field in [ 1, before; 2, after ] do
+                    let others = [ for name in [ "V"; "kafka_key"; "v_long" ] -> name, "'string'" ]
+                    feed.Send [ typed (("v", field) :: others) id $"{{'v':{value}}}" ]
+
+                Expect.isMatch (feed.ProblemLater()) expected after)
+
+        forFormats "the old row of an update or a delete counts toward no limit" (fun kind ->
+            let text = String('x', 2_200_000)
+            let row = structOf [ "before", "'string'"; "v", "'int32'" ]
+
+            for wrap in [ id; enveloped [ "before", row; "after", row; "op", "'string'" ] ] do
+                let feed = Feed kind
+
+                feed.Send [
+                    event "c" 2 "{'v':2}"
+                    keyed 1 (wrap $"{{'after':{{'before':'{text}','v':1}},'before':{{'before':'{text}'}},'op':'u'}}")
+                    keyed 2 (wrap $"{{'before':{{'before':'{text}{text}'}},'after':null,'op':'d'}}")
+                ]
+
+                Expect.isEmpty feed.Table.RowProblem "the problem"
+                Expect.isTrue (feed.Rows "v,before" = [ $"1|{text}" ]) "the rows"
+                feed.Send [ keyed 1 (wrap $"{{'op':'d','before':{{'before':'{text}") ]
+                Expect.stringContains feed.Table.RowProblem "dead letters" "a cut event")
+
+        forFormats "a null keeps a large value only if its type has no placeholder" (fun kind ->
+            let arrayOf (item: string) = $"'array','items':{{'type':'{item}'}}"
+
+            let named item (name: string) =
+                arrayOf item + $",'parameters':{{'__debezium.source.column.type':'{name}'}}"
+
+            let many item =
+                "[" + String.concat "," (List.replicate 300 item) + "]"
+
+            let strings, bits = arrayOf "string", "'bytes','name':'io.debezium.data.Bits'"
+
+            for field, value, isKept in
+                [
+                    strings, many "'10.0.0.0/8'", true
+                    strings, many "'fe80::1'", true
+                    strings, many "'08:00:2b:01:02:03'", true
+                    strings, many "'[1,5)','empty'", true
+                    named "string" "_CITEXT", $"['{String('x', 3000)}']", true
+                    named "int64" "_OID", many "1", true
+                    bits, $"'{String('A', 4000)}'", true
+                    bits, "'AAAA'", false
+                    strings, "['10.0.0.1']", false
+                    strings, many "'10.0.0.1','12:30:00'", false
+                    named "string" "_TEXT", many "'10.0.0.1'", false
+                    arrayOf "int64", many "1", false
+                ] do
+                let feed, row = Feed kind, structOf [ "v", field ]
+
+                let update (before: string) (sent: string) =
+                    let payload = $"{{'before':{before},'after':{{'v':{sent}}},'op':'u'}}"
+
+                    feed.Send [
+                        keyed 1 (enveloped [ "before", row; "after", row; "op", "'string'" ] payload)
+                    ]
+
+                    feed.Rows "v", feed.ProblemLater() <> ""
+
+                let stored, _ = update "null" value
+                Expect.equal (update "null" "null") ((if isKept then stored else [ "" ]), isKept) field
+
+                Expect.equal
+                    (update $"{{'v':{value},'w':'{String('x', 20_000)}'}}" "null")
+                    ([ "" ], false)
+                    "full identity")
+
+        forKinds "deletes beyond the newest ones still reject older changes, and accept late inserts" (fun kind ->
+            let at partition op id lsn =
+                from partition op id id $"'lsn':{lsn}" 0
+
+            let deletes = [ for id in 1..300 -> at 1 "d" id (1000 + id) ]
+
+            let late = [
+                at 0 "c" 1 1
+                at 0 "c" 150 2
+                at 0 "c" 300 3
+                at 0 "c" 999 4
+                at 0 "c" 2 1003
+            ]
+
+            for commits in [ [ deletes @ late ]; List.chunkBySize 25 deletes @ [ late ] ] do
+                let feed = Feed kind
+
+                for changes in commits do
+                    feed.Send changes
+                    Expect.isEmpty (feed.ProblemLater()) "the problem"
+
+                Expect.equal (feed.Rows "v") [ "2"; "999" ] "the rows")
+
+        forFormats "a new row that is older than forgotten deletes is a problem until it is repaired" (fun kind ->
+            let at partition op id lsn =
+                from partition op id id $"'lsn':{lsn}" 0
+
+            for count, isCorrupt in [ 2200, false; 64, true; 5, true ] do
+                let feed = Feed kind
+                feed.Send(at 0 "c" 9000 1 :: [ for id in 1..count -> at 1 "d" id (1000 + id) ])
+
+                for path in List.ofSeq feed.Lake.Paths do
+                    if isCorrupt && path.Contains "_tansu_work" then
+                        feed.Lake[path] <- Array.rev feed.Lake[path]
+
+                for changes, expected in
+                    [
+                        [ at 0 "u" 9000 2; at 1 "c" 9001 8000 ], "^$"
+                        [ at 0 "c" 1 3; at 0 "c" 9002 4 ], "may be back.*count: 2, first at partition 0, offset 2"
+                        [ at 0 "u" 1 5 ], "count: 2,"
+                        [ at 0 "u" 9002 9000 ], "count: 1,"
+                        [ keyed 1 null ], "^$"
+                    ] do
+                    feed.Send changes
+                    Expect.isMatch (feed.ProblemLater()) expected $"after {count} deletes"
+
+                Expect.equal (feed.Rows "v") [ "9000"; "9001"; "9002" ] "the rows")
+
+        forFormats "a truncation produced by hand empties the table of a dropped source" (fun kind ->
+            let at partition id =
+                from partition "c" id id $"'table':'t','lsn':{id}" id
+
+            let truncation = { keyed 0 "{'op':'t'}" with Key = null; TimeMs = 2000L }
+            expectAfter kind "v" [ at 0 1; at 1 2; truncation; { at 1 3 with TimeMs = 3000L } ] [ "3" ] "the rows")
 
         forFormats "heartbeats, transaction markers, notifications, DDL and messages are skipped" (fun kind ->
             let feed = Feed kind
