@@ -10,6 +10,8 @@ public static class RowProblems
     private const string Opening = "The table is incomplete: ";
     private const string OnlyDeadMark = "dead-letters.only", DeadTimeMark = "dead-letters.ms";
     private const string UnfitTimeMark = "unfit-rows.ms";
+    private const string UnfitRemedy = " Then correct or delete them at the source. If they outgrew a decimal column, "
+        + "snapshot the source into a new topic and table.";
 
     /// <summary>The most split fields that a problem lists. The metadata log stores its text.</summary>
     private const int MaxListedFields = 3;
@@ -60,8 +62,8 @@ public static class RowProblems
         {
             problems.Add("rows have values that do not fit their columns "
                 + $"({log.Marks.GetValueOrDefault(UnfitRows.CountMark)} so far). "
-                + "Query the rows where kafka_rest is not null"
-                + (settings.IsUpsert ? ", then correct or delete them at the source." : "."));
+                + "Query the rows where kafka_rest is not null."
+                + (settings.IsUpsert ? UnfitRemedy : ""));
         }
 
         if (settings.ReadsChanges && log.Status.Rows > 0 && SplitFieldsOf(log.Columns!.All, "") is [_, ..] split)
