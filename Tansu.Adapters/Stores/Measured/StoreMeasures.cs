@@ -73,7 +73,7 @@ public sealed class StoreMeasures(TimeProvider clock)
         try
         {
             var result = await Begin(request).ConfigureAwait(false);
-            if (result is AppendOutcome.Unknown)
+            if (result is AppendOutcome.Unknown && !IsHedgeConflict(log?.AppendError))
             {
                 Count(kind, log?.AppendError is { } error ? StoreFailure.Of(error) : new(FailureCause.Other), begun);
                 OnUnavailable(kind, begun);
@@ -137,6 +137,9 @@ public sealed class StoreMeasures(TimeProvider clock)
         StoreRequestKind.ReadEntries or StoreRequestKind.ReadRecords or StoreRequestKind.ReadObject => Watches.Reads,
         _ => null,
     };
+
+    private static bool IsHedgeConflict(Exception? error) =>
+        error is not null && S3Errors.Find<ObjectServerException>(error) is { IsHedgeConflict: true };
 
     private static TTask Begin<TTask>(Func<TTask> request)
     {

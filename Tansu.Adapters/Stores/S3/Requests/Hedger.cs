@@ -88,7 +88,10 @@ internal sealed class Hedger(TimeProvider clock, S3Requests requests)
                 0,
                 S3Fault.Unsure,
                 "the store confirmed neither the original request nor the hedged request.",
-                new TimeoutException());
+                new TimeoutException())
+            {
+                IsHedgeConflict = FaultOf(taken) == S3Fault.ConditionFailed,
+            };
     }
 
     /// <summary>Sends a request and its twins, and returns them in the order in which they have ended.</summary>
