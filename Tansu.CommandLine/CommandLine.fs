@@ -205,6 +205,8 @@ type CommandLine private () =
     static let rec unaliased (arguments: string list) =
         match arguments with
         | "help" :: (first :: _ as rest) when not (first.StartsWith '-') -> unaliased (rest @ [ "--help" ])
+        | "topic" :: ("produce" | "consume" as verb) :: rest -> "cat" :: verb :: rest
+        | group :: "ls" :: rest when (ClientCommands.tryFind $"{group} list").IsSome -> group :: "list" :: rest
         | [ "backup" ] -> [ "backup"; "--help" ]
         | _ -> arguments
 
@@ -365,10 +367,7 @@ type CommandLine private () =
             match StoreReading.drill merged typed with
             | Ok task -> UseStores(task, ClientReading.has "--json" typed, missing)
             | Error line -> refuse "tansu standby drill" line
-        | Client("backup", typed) ->
-            match StoreReading.read "restore" typed with
-            | Ok task -> UseStores(task, ClientReading.has "--json" typed, missing)
-            | Error line -> refuse "tansu backup" line
+        | Client("backup" as command, typed)
         | Client("restore" | "fork" | "fork list" | "fork release" | "promote" | "standby lost" as command, typed) ->
             match StoreReading.read command typed with
             | Ok task -> UseStores(task, ClientReading.has "--json" typed, missing)

@@ -52,6 +52,8 @@ type ClusterCopyTask = {
     ForkKeptMs: Nullable<int64>
     /// Whether to check the result of a restore.
     ChecksCopy: bool
+    /// Whether the command is `tansu backup`.
+    IsBackup: bool
 }
 
 /// The settings of `tansu verify-store --cluster`.

@@ -36,6 +36,7 @@ module internal StoreReading =
             else
                 Nullable()
         ChecksCopy = not (isFork || has "--no-check" typed)
+        IsBackup = false
     }
 
     let private forkId (text: string) =
@@ -99,5 +100,7 @@ module internal StoreReading =
             | "standby lost", [ old; store ] ->
                 ListLostRecords(url "the old store" old, url "the promoted store" store)
             | "standby lost", _ -> refuse "two stores are required: OLD and PROMOTED"
-            | _, [ source; target ] -> CopyCluster(copy (command = "fork") source target typed, consent typed)
+            | _, [ source; target ] ->
+                let asked = copy (command = "fork") source target typed
+                CopyCluster({ asked with IsBackup = (command = "backup") }, consent typed)
             | _ -> refuse "two stores are required: FROM and TO")

@@ -60,6 +60,7 @@ public static class BrokerCommand
         kafka.Notes.ForEach(note => log.Information("{KafkaSettings:l}", note));
         kafka.Warnings.ForEach(warning => log.Warning("{KafkaSettings:l}", warning));
         var tasks = new StartupTasks(StartupTasks.ReadFile(options), kafka);
+        var limitBytes = MemoryLimit.OfProcess(options.Get(BrokerFlags.MemoryLimit));
         var heapBytes = MemoryLimit.Apply(
             options.Get(BrokerFlags.MemoryLimit) ?? 0, options.Get(BrokerFlags.CompactionMemory) ?? -1);
         using var outOfMemory = new OutOfMemoryExit(heapBytes);
@@ -76,7 +77,7 @@ public static class BrokerCommand
         await using var listenersScope = listeners.ConfigureAwait(false);
         listeners.Bind(options.Listeners);
         var began = TimeProvider.System.GetUtcNow() - Stopwatch.GetElapsedTime(startedAt);
-        var metrics = new BrokerMetrics(version, began, listeners.All);
+        var metrics = new BrokerMetrics(version, began, listeners.All) { MemoryLimitBytes = limitBytes };
         using var health = HealthSocket.TryOpen(metrics.ProblemAsync);
         await using var metricsListener = StartMetrics(options, tls, metrics, disruptions, log);
         await using var registryPort = StartRegistry(options, tls, metrics, disruptions, log);

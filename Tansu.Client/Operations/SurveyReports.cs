@@ -16,6 +16,12 @@ internal sealed record SurveyReport
 
     public ProblemReport[] Problems { get; set; } = [];
 
+    /// <summary>The standby's replication lag; null without a standby, or before its first copy is complete.</summary>
+    public long? StandbyLagMs { get; set; }
+
+    /// <summary>The recovery point of the last backup; 0 if none is recorded, and null if that is unknown.</summary>
+    public long? LastBackupMs { get; set; }
+
     /// <summary>The clients that need other settings. Only users who may list clients get them.</summary>
     public SlowClientReport[] SlowClients { get; set; } = [];
 

@@ -138,6 +138,7 @@ public sealed class Cluster : IAsyncDisposable
         var holds = new HoldKeeper(new HoldStore(store.FirstBlobs), catalog, Self, history.Limits.Most, options);
         History = new ClusterHistory(identity, store, catalog, shards, Schemas, holds, history);
         logs.ShardOpener.Holds = holds;
+        LastBackup = new(store.FirstBlobs, options.TimeProvider, _runner.Stopping(Stage.Housekeeping));
 
         var turn = new PassTurn(options.PassInterval, _runner.Stopping(Stage.Housekeeping));
         var moving = (options.DataStoreBacklogBytes, options.CompactionMemoryBytes);
@@ -227,6 +228,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>The past of the cluster: deleted topics, restores of topics, and forks.</summary>
     public ClusterHistory History { get; }
+
+    /// <summary>The record of the cluster's last backup.</summary>
+    public LastBackup LastBackup { get; }
 
     /// <summary>Erases deleted records on an operator's request.</summary>
     public Erasures Erasures { get; }

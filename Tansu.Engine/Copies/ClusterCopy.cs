@@ -110,6 +110,10 @@ public sealed class ClusterCopy : IAsyncDisposable
         }
     }
 
+    /// <inheritdoc cref="LastBackup.RecordAsync"/>
+    public Task RecordBackupAsync(CancellationToken token) =>
+        LastBackup.RecordAsync(_source.First.Blobs, Plan.MomentMs, _request.Patience, _request.OnNotice, token);
+
     /// <inheritdoc/>
     public ValueTask DisposeAsync() => _source.DisposeAsync();
 

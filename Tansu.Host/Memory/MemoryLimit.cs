@@ -49,6 +49,10 @@ internal static class MemoryLimit
         limitBytes - Math.Min(
             limitBytes / 2, MostOutsideHeapBytes + Math.Max(0, compactionBytes - MemoryPlan.UsualCompactionBytes));
 
+    /// <summary>The lower of the flag and the available memory. Call it before <see cref="Apply"/>.</summary>
+    public static long OfProcess(long? flagBytes) =>
+        Math.Min(flagBytes ?? long.MaxValue, Found(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes));
+
     private static long Found(long availableBytes)
     {
         var isContainer = GC.GetConfigurationVariables().TryGetValue("GCHeapHardLimit", out var limit) && limit is > 0L;

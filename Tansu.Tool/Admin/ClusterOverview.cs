@@ -2,7 +2,6 @@ using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Domain;
-using Tansu.Tool.Connecting;
 using Tansu.Tool.OnCall;
 using Tansu.Tool.Terminal;
 using static Tansu.Tool.Terminal.ValueText;
@@ -25,12 +24,6 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
     /// <param name="cancellationToken">Cancels the command.</param>
     /// <exception cref="KafkaClientException">No broker answers.</exception>
     public async Task RunAsync(bool failsOnProblem, CancellationToken cancellationToken)
-    {
-        await using var reordered = await BootstrapRace.FindAsync(client.Options, cancellationToken);
-        await new ClusterOverview(reordered ?? client, output).ShowAsync(failsOnProblem, cancellationToken);
-    }
-
-    private async Task ShowAsync(bool failsOnProblem, CancellationToken cancellationToken)
     {
         client.OnUnreachableAddress = failsOnProblem ? null : output.Notice;
         var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken);
@@ -71,6 +64,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
 
         if (survey is not null)
         {
+            SurveyText.WriteCopies(output, survey, client.Options.TimeProvider);
             SurveyText.WriteProblems(output, survey);
         }
 
@@ -97,6 +91,8 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             json.WriteNumberOrNull("shards", shards);
             json.WriteFormatLevel(level, highest);
             json.WriteReport("history", history);
+            json.WriteNumberOrNull("standbyLagMs", survey?.StandbyLagMs);
+            json.WriteNumberOrNull("lastBackupMs", survey?.LastBackupMs);
             json.WriteReport("problems", survey?.Problems);
             json.WriteReport("slowClients", survey?.SlowClients);
             json.WriteStrings("missingBrokers", survey?.Missing ?? []);

@@ -21,6 +21,22 @@ internal static class SurveyText
         json.WriteStrings("missingBrokers", report.Missing);
     }
 
+    /// <summary>Writes how current the standby and the backup are, as far as the brokers know.</summary>
+    public static void WriteCopies(CommandOutput output, SurveyReport report, TimeProvider clock)
+    {
+        if (report.StandbyLagMs is { } lagMs)
+        {
+            output.Line($"standby lag {ValueText.Age(lagMs)}");
+        }
+
+        if (report.LastBackupMs is { } backupMs)
+        {
+            var age = ValueText.Age(clock.GetUtcNow().ToUnixTimeMilliseconds() - backupMs);
+            output.Line(
+                backupMs == 0 ? "no backup recorded" : $"last backup {age} ago, as of {HistoryText.Moment(backupMs)}");
+        }
+    }
+
     /// <summary>Writes each problem with its cure.</summary>
     public static void WriteProblems(CommandOutput output, SurveyReport report)
     {

@@ -36,10 +36,16 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
             RequireApart(task.SourceUrl, "the source");
             RequireApart(task.SourceDataUrl, "the source's data store");
             var request = MakeRequest(stop);
-            await CopyAsync(request, agreesAsync, stop);
+            await using var copy = await PlanAsync(request, stop);
+            await CopyAsync(copy, agreesAsync, stop);
             if (_clusterId is not null)
             {
                 await (request.Checker is { } checker ? CheckAsync(checker, stop) : Task.CompletedTask);
+                if (task.IsBackup)
+                {
+                    await copy.RecordBackupAsync(stop);
+                }
+
                 ShowNextSteps(_plan!);
             }
         }
@@ -95,9 +101,8 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         };
     }
 
-    private async Task CopyAsync(CopyRequest request, Func<Task<bool>> agreesAsync, CancellationToken stop)
+    private async Task CopyAsync(ClusterCopy copy, Func<Task<bool>> agreesAsync, CancellationToken stop)
     {
-        await using var copy = await PlanAsync(request, stop);
         var plan = _plan = copy.Plan;
         output.Line(
             $"Plan: {(IsFork ? "fork" : "copy")} {plan.From}, as of {Moment(plan.MomentMs)}, into {plan.To}");

@@ -31,6 +31,11 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
     /// <summary>The longest time for the store to answer a readiness check.</summary>
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(3);
 
+    private static readonly TimeSpan BackupCheckAge = TimeSpan.FromMinutes(10);
+
+    /// <summary>The memory that the process may use; null for a broker without a process of its own.</summary>
+    public long? MemoryLimitBytes { get; init; }
+
     /// <summary>The broker; null before the store is open.</summary>
     public BrokerCore? Broker => _opened?.Broker;
 
@@ -90,8 +95,9 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
     }
 
     /// <summary>Renews the observations that are too old for a scrape. Never fails.</summary>
-    public Task RefreshAsync() =>
-        Broker?.Cluster.Standby?.RefreshAsync(Engine.Standby.Freshness.Scrape) ?? Task.CompletedTask;
+    public Task RefreshAsync() => Task.WhenAll(
+        Broker?.Cluster.Standby?.RefreshAsync(Engine.Standby.Freshness.Scrape) ?? Task.CompletedTask,
+        Broker?.Cluster.LastBackup.RefreshAsync(BackupCheckAge) ?? Task.CompletedTask);
 
     /// <summary>Notes that the store is open and requests are served.</summary>
     public void Open(BrokerCore broker, ApiTable apis) => _opened = new Opened(broker, apis);
@@ -135,6 +141,12 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             ContentMetrics.Write(text, opened.Broker.Cluster, opened.Broker.Topics);
             TableMetrics.Write(text, opened.Broker.Cluster, opened.Broker.TimeProvider.NowMs());
             StandbyMetrics.Write(text, opened.Broker.Cluster.Standby);
+            text.Gauge("tansu_backup_timestamp_seconds", "Recovery point of the last backup, in Unix time.");
+            if (opened.Broker.Cluster.LastBackup.MomentMs is > 0 and long backupMs)
+            {
+                text.Sample(backupMs / 1000);
+            }
+
             WriteCompaction(text, opened.Broker.Cluster);
             WriteBackground(text, [.. opened.Broker.Cluster.Background]);
             WriteLogins(text, opened.Broker.Logins);
@@ -384,6 +396,12 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
     {
         text.Gauge("tansu_build_info", "The Tansu version.").Sample(1, ("version", version));
         text.Gauge("process_resident_memory_bytes", "Physical memory that the process uses.").Sample(Environment.WorkingSet);
+        if (MemoryLimitBytes is { } limitBytes)
+        {
+            text.Gauge("tansu_memory_limit_bytes", "The lower of --memory-limit and the container or machine memory.")
+                .Sample(limitBytes);
+        }
+
         text.Gauge("process_start_time_seconds", "Process start time, in seconds since the Unix epoch.")
             .Sample(startedAt.ToUnixTimeMilliseconds() / 1000.0);
         text.Gauge("dotnet_gc_heap_bytes", "Managed heap size, including uncollected garbage.").Sample(GC.GetTotalMemory(forceFullCollection: false));

@@ -26,6 +26,7 @@ internal static class SurveySums
                     SinceMs = same.Min(static one => one.SinceMs),
                 }),
         ],
+        StandbyLagMs = all.Max(static one => one.StandbyLagMs),
         Lost =
         [
             .. all.SelectMany(static one => one.Lost)

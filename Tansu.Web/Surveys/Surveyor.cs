@@ -60,7 +60,12 @@ internal sealed class Surveyor(
     {
         var question = new SurveyQuestion.Problems();
         var checking = CheckStoreAsync();
+        var backup = cluster.LogStoreMonitor is { IsFailing: true }
+            ? Task.CompletedTask
+            : cluster.LastBackup.RefreshAsync(TimeSpan.Zero);
         var report = SurveySums.Of(question, await AskAllAsync(question, checking), static _ => false);
+        await backup;
+        report.LastBackupMs = cluster.LastBackup.MomentMs;
         if (await checking is { } problem && !Array.Exists(report.Problems, one => one.Kind == problem.Kind))
         {
             report.Problems = [problem, .. report.Problems];
@@ -128,6 +133,9 @@ internal sealed class Surveyor(
 
         await preparing;
         var report = await local.AnswerAsync(question, OwnName);
+        report.StandbyLagMs = cluster.Standby is { IsFollowing: true, Status: { MomentMs: > 0 } status }
+            ? status.LagMs
+            : null;
         report.Lost =
         [
             .. cluster.LostBrokers.For(TimeSpan.Zero).Select(static lost => new LostBrokerReport(

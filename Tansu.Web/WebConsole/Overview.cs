@@ -24,6 +24,7 @@ internal sealed class Overview(
     /// <summary>A check with problems is repeated sooner, so that a recovery shows quickly.</summary>
     private static readonly TimeSpan ProblemCheckAge = TimeSpan.FromSeconds(1);
 
+    private static readonly TimeSpan BackupCheckAge = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan StoreTimeout = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new();
@@ -34,6 +35,7 @@ internal sealed class Overview(
     public async Task WriteAsync(Utf8JsonWriter json, bool withAddresses)
     {
         var summing = charts.SumAsync();
+        var backup = withAddresses ? cluster.LastBackup.RefreshAsync(BackupCheckAge) : Task.CompletedTask;
         var health = await RecentCheck();
         json.WriteString("version", ProgramVersion.Text);
         json.WriteString("problem", health.Problem);
@@ -50,6 +52,9 @@ internal sealed class Overview(
             return;
         }
 
+        await backup;
+        json.WriteNumberOrNull("lastBackupMs", cluster.LastBackup.MomentMs);
+        json.WriteNumberOrNull("standbyLagMs", health.Survey.StandbyLagMs);
         json.WriteReport("lostBrokers", health.Survey.Lost);
         json.WriteString("clusterId", cluster.ClusterId);
         json.WriteFormatLevel(cluster.Catalog.Level, FormatLevel.Highest);

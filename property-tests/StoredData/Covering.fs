@@ -205,7 +205,7 @@ let occurring (fields: Fields) (store: IStore) (further: string list) =
         let lines = ResizeArray<string>()
 
         for hold in store.Blobs.ListAsync("holds/", none).ToBlockingEnumerable() do
-            if hold.Length > 0L then
+            if hold.Length > 0L && hold.Name <> "holds/last-backup" then
                 bytesOf store hold.Name 0L (int hold.Length)
                 |> noteStored<HoldObject> fields
                 |> ignore

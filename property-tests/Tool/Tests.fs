@@ -47,6 +47,7 @@ let tests =
                 Layer.slow ReturningTables.tests
                 Asking.tests
                 Copying.tests
+                Layer.slow CopyStatus.tests
                 ClusterFiles.tests
                 Layer.slow KafkaImages.tests
                 Layer.slow KafkaTools.tests

@@ -27,6 +27,16 @@ const withCode = text => text.split(/(`[^`]*`|--[a-z-]+)/)
 const lostList = ({ lostBrokers }) => lostBrokers?.length > 0
     && note(lostBrokers.map(one => `Broker ${one.broker}: ${one.state}, last seen ${clock(one.sinceMs)}.`).join(' '));
 
+function copies({ standbyLagMs, lastBackupMs }) {
+    const age = duration(Math.max(0, Date.now() - lastBackupMs));
+    const texts = [
+        standbyLagMs != null && `Standby lag: ${duration(standbyLagMs)}.`,
+        lastBackupMs > 0 && `Last backup: ${age} ago, as of ${time(lastBackupMs)}.`,
+        lastBackupMs === 0 && 'No backup recorded.',
+    ].filter(Boolean);
+    return texts.length > 0 && note(texts.join(' '));
+}
+
 const problemList = ({ problems }) => problems.length > 0 && card('Problems', table(problems, '', {
     Problem: one => [
         element('a', { href: `#${DETAILS[one.kind] ?? 'warnings'}` }, one.text),
@@ -104,6 +114,7 @@ export const overview = ({ session, live }) => [
         const answer = await get('overview');
         return [
             health(answer),
+            copies(answer),
             lostList(answer),
             problemList(answer),
             chartScope(answer),

@@ -16,7 +16,10 @@ tests:
       - { series: 'tansu_group_lag{group="g",topic="t"}', values: 5000+0x70 }
       - { series: tansu_commit_bytes_sum, values: 0+60000000x70 }
       - { series: tansu_compaction_passes_total, values: 0+1x70 }
-      - { series: 'process_resident_memory_bytes{job="tansu"}', values: 200000000+0x70 }
+      - { series: 'process_resident_memory_bytes{job="tansu"}', values: 800000000+0x70 }
+      - { series: 'tansu_memory_limit_bytes{job="tansu"}', values: 1073741824+0x70 }
+      - { series: tansu_standby_lag_seconds, values: 1+0x60 90 150 1+0x8 }
+      - { series: tansu_backup_timestamp_seconds, values: -86400+0x70 }
       - { series: 'process_resident_memory_bytes{job="another program"}', values: 900000000+0x70 }
     promql_expr_test:
       - { expr: 'count_over_time(ALERTS{alertstate="firing"}[70m])', eval_time: 70m, exp_samples: [] }
@@ -36,14 +39,19 @@ tests:
       - { series: 'tansu_group_lag{group="g",topic="t"}', values: 0+5000x70 }
       - { series: tansu_commit_bytes_sum, values: 0+60000000x70 }
       - { series: tansu_compaction_passes_total, values: 7+0x70 }
-      - { series: 'process_resident_memory_bytes{job="tansu"}', values: 260000000+0x70 }
+      - { series: 'process_resident_memory_bytes{job="tansu"}', values: 200000000+0x70 }
+      - { series: 'tansu_memory_limit_bytes{job="tansu"}', values: 201326592+0x70 }
+      - { series: 'tansu_problems{job="tansu",instance="b",kind="damage"}', values: 1+0x70 }
+      - { series: tansu_standby_lag_seconds, values: 0+60x70 }
+      # The series ends at a failover, before the backup is overdue.
+      - { series: tansu_backup_timestamp_seconds, values: -92000+0x10 stale }
       - { series: 'tansu_state_created{job="tansu",kind="groups",client="job-*",user="User:a"}', values: _x66 900+9x4 }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 70m
         exp_samples:
           - { labels: '{alertname="TansuDown"}', value: 1 }
-          - { labels: '{alertname="TansuProblem"}', value: 1 }
+          - { labels: '{alertname="TansuProblem"}', value: 2 }
           - { labels: '{alertname="TansuStoreFails"}', value: 1 }
           - { labels: '{alertname="TansuStoreThrottled"}', value: 1 }
           - { labels: '{alertname="TansuCommitsSlow"}', value: 1 }
@@ -53,3 +61,11 @@ tests:
           - { labels: '{alertname="TansuNothingCompacted"}', value: 1 }
           - { labels: '{alertname="TansuMemory"}', value: 1 }
           - { labels: '{alertname="TansuClientFillsMemory"}', value: 1 }
+          - { labels: '{alertname="TansuStandbyBehind"}', value: 1 }
+          - { labels: '{alertname="TansuBackupOld"}', value: 1 }
+      - { expr: 'ALERTS{severity!~"critical|warning"}', eval_time: 70m, exp_samples: [] }
+      - expr: count by (kind, severity) (ALERTS{alertname="TansuProblem"})
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{kind="damage",severity="critical"}', value: 1 }
+          - { labels: '{kind="tables",severity="warning"}', value: 1 }
