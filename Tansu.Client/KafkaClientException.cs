@@ -1,3 +1,4 @@
+using System.Net.Sockets;
 using Tansu.Codec;
 
 namespace Tansu.Client;
@@ -43,6 +44,11 @@ internal sealed class KafkaClientException : Exception
 
     /// <summary>Whether a retry may succeed, after looking up the right broker again.</summary>
     public bool IsRetriable { get; }
+
+    /// <summary>Whether a server accepted the connection, and then closed it without giving a reason.</summary>
+    public bool IsDisconnect => IsRetriable && (GetBaseException() is SocketException socket
+        ? socket.SocketErrorCode is SocketError.ConnectionReset or SocketError.ConnectionAborted or SocketError.Shutdown
+        : GetBaseException() is IOException);
 
     /// <summary>The only topic that the failure is about; null if it may be about others too.</summary>
     public string? Topic { get; init; }

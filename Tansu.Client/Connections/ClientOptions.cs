@@ -5,20 +5,15 @@ namespace Tansu.Client;
 /// <summary>Settings of a client: the cluster's addresses, timeouts and limits.</summary>
 internal sealed class ClientOptions
 {
-    private IReadOnlyList<BrokerAddress> _servers = [];
-
     /// <summary>The brokers to ask for all others, in this order. A single one that answers is enough.</summary>
-    public required IReadOnlyList<BrokerAddress> BootstrapServers { get => _servers; init => _servers = value; }
+    public required IReadOnlyList<BrokerAddress> BootstrapServers { get; init; }
 
     /// <summary>
     /// The longest time for an operation with all its retries. A single request never waits longer either.
     /// </summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>
-    /// The longest time for a broker to accept a connection and tell its versions. Then the client tries another
-    /// broker.
-    /// </summary>
+    /// <summary>The longest time for a broker to accept a connection and report its versions.</summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>The encryption of all connections; null for none.</summary>
@@ -52,12 +47,4 @@ internal sealed class ClientOptions
 
     /// <summary>The wait that follows another one between retries.</summary>
     internal TimeSpan WaitAfter(TimeSpan wait) => wait * 2 < MaxBackoff ? wait * 2 : MaxBackoff;
-
-    /// <summary>Returns these settings with other bootstrap servers.</summary>
-    public ClientOptions With(IReadOnlyList<BrokerAddress> bootstrapServers)
-    {
-        var copy = (ClientOptions)MemberwiseClone();
-        copy._servers = bootstrapServers;
-        return copy;
-    }
 }

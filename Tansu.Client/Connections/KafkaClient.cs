@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 
@@ -15,12 +16,17 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
     // A broker that stops closes a connection like this once. One that wants a login closes each.
     private const int SuspiciousClosings = 2;
 
-    private readonly SemaphoreSlim _opening = new(1, 1);
-    private readonly Dictionary<BrokerAddress, KafkaConnection> _connections = [];
+    // An unhealthy broker disconnects all its clients now and then. A listener that rejects this client always does.
+    private const int HandshakeAttempts = 3;
+
+    /// <summary>The time for which a broker is tried alone before the next one is tried too, as in RFC 8305.</summary>
+    private static readonly TimeSpan HeadStart = TimeSpan.FromMilliseconds(250);
+
+    private readonly ConcurrentDictionary<BrokerAddress, Slot> _slots = [];
     private readonly AdvertisedAddresses _advertised = new(options.BootstrapServers);
     private volatile ClusterMetadata? _brokers;
     private volatile BrokerAddress? _bypassed;
-    private int _closedUnserved;
+    private volatile KafkaConnection? _any;
 
     /// <summary>The client's settings.</summary>
     public ClientOptions Options { get; } = options;
@@ -32,17 +38,31 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
     public Action<string>? OnUnreachableAddress { get; set; }
 
     /// <summary>
-    /// Returns a connection to any broker. The bootstrap servers are tried first, then all other known brokers.
+    /// Returns a connection to any broker, and the same one while it is open. The bootstrap servers are tried first,
+    /// then all other known brokers. A broker that hangs delays the next only briefly.
     /// </summary>
     /// <exception cref="KafkaClientException">No broker can be reached.</exception>
     public async Task<KafkaConnection> AnyAsync(CancellationToken cancellationToken)
     {
+        if (_any is { IsOpen: true } open)
+        {
+            return open;
+        }
+
+        // The previous broker comes first, because it may be running a job for this client.
+        var known = Options.BootstrapServers.Concat(_brokers?.Nodes.Values.AsEnumerable() ?? []);
+        var attempts = await RaceAsync(_any is { } last ? known.Prepend(last.Address) : known, cancellationToken);
+        if (attempts.Find(static attempt => attempt.IsCompletedSuccessfully) is { } winner)
+        {
+            return _any = await winner;
+        }
+
         KafkaClientException? failure = null;
-        foreach (var address in (IEnumerable<BrokerAddress>)[.. Options.BootstrapServers, .. _brokers?.Nodes.Values ?? []])
+        foreach (var attempt in attempts)
         {
             try
             {
-                return await ConnectAsync(address, cancellationToken);
+                await attempt;
             }
             catch (KafkaClientException unreachable)
             {
@@ -240,13 +260,49 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
     /// <summary>Closes all connections.</summary>
     public async ValueTask DisposeAsync()
     {
-        foreach (var connection in _connections.Values)
+        foreach (var slot in _slots.Values)
         {
-            await connection.DisposeAsync();
+            await (slot.Connection?.DisposeAsync() ?? default);
+            slot.Opening.Dispose();
+        }
+    }
+
+    /// <summary>Tries more and more brokers until one responds. Returns the attempts, which have all ended.</summary>
+    private async Task<List<Task<KafkaConnection>>> RaceAsync(
+        IEnumerable<BrokerAddress> addresses, CancellationToken cancellationToken)
+    {
+        using var race = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        var attempts = new List<Task<KafkaConnection>>();
+        foreach (var address in addresses.Distinct())
+        {
+            attempts.Add(TryAsync(address));
+            Task alone = attempts[^1].WaitAsync(HeadStart, Options.TimeProvider, race.Token);
+            await alone.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (race.IsCancellationRequested)
+            {
+                break;
+            }
         }
 
-        _connections.Clear();
-        _opening.Dispose();
+        await ((Task)Task.WhenAll(attempts)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return attempts;
+
+        async Task<KafkaConnection> TryAsync(BrokerAddress address)
+        {
+            for (var attempt = 1; ; attempt++)
+            {
+                try
+                {
+                    var connection = await ConnectAsync(address, race.Token);
+                    await race.CancelAsync();
+                    return connection;
+                }
+                catch (KafkaClientException lost) when (lost.IsDisconnect && attempt < HandshakeAttempts)
+                {
+                    await Task.Delay(Options.Backoff * attempt, Options.TimeProvider, race.Token);
+                }
+            }
+        }
     }
 
     private KafkaClientException TookTooLong(KafkaClientException? last)
@@ -281,25 +337,26 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
 
     private async Task<KafkaConnection> ConnectAsync(BrokerAddress address, CancellationToken cancellationToken)
     {
-        await _opening.WaitAsync(cancellationToken);
+        var slot = _slots.GetOrAdd(address, static _ => new());
+        await slot.Opening.WaitAsync(cancellationToken);
         try
         {
-            if (_connections.TryGetValue(address, out var connection))
+            if (slot.Connection is { } connection)
             {
                 if (connection.IsOpen)
                 {
                     return connection;
                 }
 
-                _connections.Remove(address);
+                slot.Connection = null;
                 await connection.DisposeAsync();
-                _closedUnserved = connection.WasClosedUnserved ? _closedUnserved + 1 : 0;
+                slot.ClosedUnserved = connection.WasClosedUnserved ? slot.ClosedUnserved + 1 : 0;
             }
 
             connection = await KafkaConnection.ConnectAsync(address, Options, cancellationToken);
-            _connections.Add(address, connection);
+            slot.Connection = connection;
             _advertised.MarkReached(address);
-            if (_closedUnserved >= SuspiciousClosings)
+            if (slot.ClosedUnserved >= SuspiciousClosings)
             {
                 await connection.CheckNeedsNoLoginAsync(cancellationToken);
             }
@@ -308,7 +365,17 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
         }
         finally
         {
-            _opening.Release();
+            slot.Opening.Release();
         }
+    }
+
+    /// <summary>The connection to one address. Each has its own lock, so a hanging broker blocks no other.</summary>
+    private sealed class Slot
+    {
+        public SemaphoreSlim Opening { get; } = new(1, 1);
+
+        public KafkaConnection? Connection { get; set; }
+
+        public int ClosedUnserved { get; set; }
     }
 }

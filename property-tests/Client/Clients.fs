@@ -248,7 +248,7 @@ let private bootstraps =
                     match request.ApiKey with
                     | ApiKeys.ApiVersions -> allVersions () |> answer request
                     | ApiKeys.Metadata -> metadata [ port ] 1 [| topic "t" [| 1 |] |] |> answer request
-                    | _ -> unexpected request)
+                    | _ -> null)
 
             port <- broker.Port
             let nobody = $"127.0.0.1:{Machine.freePort ()}"
@@ -257,6 +257,40 @@ let private bootstraps =
             let! said = fail $"{nobody},{nobody}" [ "topic"; "list" ]
             Expect.stringContains said $"cannot reach {nobody}: connection refused" "none"
         })
+
+/// Runs a command against a broker that drops its first connections, as an unhealthy one does.
+let private afterDisconnects (count: int) (others: string) =
+    task {
+        let requests = ref 0
+
+        use broker =
+            fake (fun request ->
+                match request.ApiKey with
+                | _ when Interlocked.Increment &requests.contents <= count -> null
+                | ApiKeys.ApiVersions -> allVersions () |> answer request
+                | _ -> metadata [] 1 [||] |> answer request)
+
+        // The timeout is shorter than that of a connection attempt.
+        return! run (others + broker.Bootstrap) [ "topic"; "list"; "--timeout-ms"; "9000" ]
+    }
+
+let private handshakes =
+    testList "the first connection" [
+        testCaseTask "moves on from bootstrap servers that hang" (fun () ->
+            task {
+                let never = TaskCompletionSource<byte array | null>()
+                use first = new FakeBroker(fun _ -> never.Task)
+                use second = new FakeBroker(fun _ -> never.Task)
+                let! ran = afterDisconnects 0 $"{first.Bootstrap},{second.Bootstrap},"
+                Expect.equal ran.ExitCode 0 ran.Error
+            })
+
+        testCaseTask "is retried if the broker disconnects before its first response" (fun () ->
+            task {
+                let! ran = afterDisconnects 1 ""
+                Expect.equal ran.ExitCode 0 ran.Error
+            })
+    ]
 
 let private noSuchHost =
     testCaseTask "a name that nobody has is said" (fun () ->
@@ -543,6 +577,7 @@ let tests =
         coordinators 3s
         coordinators 4s
         bootstraps
+        handshakes
         noSuchHost
         silent
         closing

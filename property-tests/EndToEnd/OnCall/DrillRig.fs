@@ -112,17 +112,10 @@ type DrillCluster(flags: string list, variables: (string * string) list, ?comman
     /// The third broker may hang or be dead.
     let mutable observed = 3
 
-    /// The last broker to recover may mark itself unhealthy and disconnect the tool. Retries count against the limits.
     let tool (line: string) =
-        let attempt () =
-            let ran = (run brokers[0].Process.Bootstrap (List.ofArray (line.Split ' '))).Result
-
-            if ran.Output = "" then
-                Console.Error.WriteLine $"tansu {line} failed and will be retried: {ran.Error}"
-
-            ran
-
-        askUntil (TimeSpan.FromSeconds 10.0) attempt (fun ran -> ran.Output <> "") _.Error
+        let ran = (run brokers[0].Process.Bootstrap (List.ofArray (line.Split ' '))).Result
+        Expect.notEqual ran.Output "" $"tansu {line}: {ran.Error}"
+        ran
 
     let places: (string * (unit -> Symptom list)) list =
         let listed = json >> rows "problems" >> List.map symptomOf
