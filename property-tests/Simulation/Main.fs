@@ -2,12 +2,17 @@ module Tansu.Tests.Simulation.Main
 
 open Tansu.PropertyTests
 
-let tests () = [ Simulation.Tests.tests; Simulation.ClientRuns.Tests.tests ]
+let tests () = [
+    Simulation.Tests.tests
+    Simulation.ClientRuns.Tests.tests
+    Simulation.ClientRuns.HealthyHour.tests
+]
 
 let commands () =
     Map [
         "simulate", Simulation.Tests.simulate
         Simulation.Workers.command, Simulation.Workers.serve
+        Simulation.ClientRuns.HealthyHour.command, Simulation.ClientRuns.HealthyHour.record
     ]
 
 [<EntryPoint>]

@@ -152,6 +152,8 @@ type Line = {
     Detains: string -> (unit -> unit) -> bool
     /// Returns the time that a body of this length takes in transit.
     TransferTime: int -> TimeSpan
+    /// Returns the additional time that the next response takes.
+    ResponseDelay: unit -> TimeSpan
     /// Returns an object as a read finds it: intact, corrupt or missing.
     Read: StoredObject -> StoredObject option
 } with
@@ -162,6 +164,7 @@ type Line = {
         HidesTime = false
         Detains = fun _ _ -> false
         TransferTime = fun _ -> TimeSpan.Zero
+        ResponseDelay = fun () -> TimeSpan.Zero
         Read = Some
         Put = fun _ send -> send ()
     }
@@ -254,7 +257,8 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
                     http.Report(sentAt, date)
                     complete result
 
-                scheduler.After(owner, latency faults + downloadTime (Result.map box result), receive))
+                let delay = latency faults + line.ResponseDelay()
+                scheduler.After(owner, delay + downloadTime (Result.map box result), receive))
 
         if isNull owner then
             complete (effect faults)

@@ -100,3 +100,9 @@ let rec freePort () =
         port
     with :? SocketException as error when error.SocketErrorCode = SocketError.AddressAlreadyInUse ->
         freePort ()
+
+/// Installs Prometheus' rule tester if necessary, and returns its command.
+let promtool () =
+    need "promtool"
+    let unpacked = $"{repository}/artifacts/prometheus/usr/bin/promtool"
+    if File.Exists unpacked then unpacked else "promtool"

@@ -381,9 +381,7 @@ let tests =
 
         testCase "promtool finds that each alert fires for its fault, and none for a sound cluster"
         <| fun () ->
-            Machine.need "promtool"
-            let unpacked = $"{Machine.repository}/artifacts/prometheus/usr/bin/promtool"
-            let promtool = if File.Exists unpacked then unpacked else "promtool"
+            let promtool = Machine.promtool ()
             let folder = $"{Machine.repository}/property-tests/EndToEnd/OnCall"
 
             let ran =

@@ -12,9 +12,9 @@ let private topic = "events"
 let private anyone = "User:ANONYMOUS"
 let private allOperations, readOperation, writeOperation = 2y, 3y, 4y
 
-let private partitionsOf (bed: Testbed) = [ for index in 0 .. bed.Plan.PartitionCount - 1 -> Partition(topic, index) ]
+let partitionsOf (bed: Testbed) = [ for index in 0 .. bed.Plan.PartitionCount - 1 -> Partition(topic, index) ]
 
-let private start (bed: Testbed) name pinnedTo (work: ClientContext -> Task<unit>) =
+let start (bed: Testbed) name pinnedTo (work: ClientContext -> Task<unit>) =
     let own = bed.Scheduler.NewProcess(name, TimeSpan.Zero)
     bed.ClientProcesses.Add own
 

@@ -1,0 +1,273 @@
+/// The opposite of the incident drills: an hour of routine operation must raise no alert, problem or warning.
+module Tansu.PropertyTests.Simulation.ClientRuns.HealthyHour
+
+open System
+open System.Collections.Generic
+open System.IO
+open System.Text.Json
+open System.Threading.Tasks
+open Expecto
+open Tansu.Adapters.Stores
+open Tansu.Broker.Runtime
+open Tansu.CommandLine
+open Tansu.PropertyTests
+open Tansu.PropertyTests.EndToEnd
+open Tansu.PropertyTests.Simulation
+open Tansu.PropertyTests.Simulation.Clients
+open Tansu.Web
+open Tansu.Web.Http
+
+let private minutes = 60
+let private rules = $"{Machine.repository}/docs/alerts.yml"
+
+/// A store that never fails. Requests take about 35 ms, one in a hundred 0.3 s, and one in a thousand a second.
+/// One in 25 takes effect on time but responds late, so that a hedged write gets 412.
+let private lineWithTail (random: Random) (owner: Process) =
+    let faults () =
+        let oneWayMs =
+            match random.Next 1000 with
+            | 0 -> 500.0
+            | drawn when drawn <= 10 -> 150.0
+            | _ -> 10.0
+
+        { Faults.none with Delay = TimeSpan.FromMilliseconds oneWayMs }
+
+    {
+        Line.Of(owner, faults) with
+            ResponseDelay = fun () -> TimeSpan.FromSeconds(if random.Next 25 = 0 then 0.3 else 0.0)
+    }
+
+/// A broker process with a standby, otherwise default settings, and the monitoring of the real binary.
+type private MonitoredBroker(bed: Testbed, standby: Bucket, number: int) =
+    let host = $"broker-{number}"
+    let own = bed.Scheduler.NewProcess(host, TimeSpan.Zero, HasContext = false)
+
+    let complain (text: string) =
+        bed.Findings.Count $"alarm at {bed.NowMs / 1000} s on {host}: {text}"
+
+    let flags =
+        BrokerOptions.Defaults
+            .With(BrokerFlags.StorageEngine, bed.Store.Bucket.Url)
+            .With(BrokerFlags.StandbyStore, standby.Url)
+
+    let port =
+        new LinkPort(bed.Wires, bed.LinkPorts, number, own, (fun _ message -> message))
+
+    let stack =
+        BrokerStack(bed.Tcp, own, host, flags, 128L <<< 20, complain, complain, OpenLinks = fun () -> port)
+
+    let metrics = BrokerMetrics("0", own.Time.GetUtcNow(), stack.Listeners.All)
+    let serving = TaskCompletionSource()
+    let mutable sampling: IDisposable = null
+
+    let openStore (url: string) (options: StoreOptions) token : Task<IStore> =
+        task {
+            let bucket = if url = standby.Url then standby else bed.Store.Bucket
+
+            let! store =
+                S3Store.OpenAsync(BucketPlace(bucket, lineWithTail bed.Random own), options, null, token)
+
+            Determinism.set store.Limits [ (nameof store.Limits.NeedsVerification, box false) ]
+            |> ignore
+
+            return store :> IStore
+        }
+
+    let observer = {
+        new BrokerObserver() with
+            member _.OnServing(broker, apis) =
+                let struct (_, sampler) =
+                    WebWiring.SurveysOf(broker, stack.Listeners, metrics, fun () -> Nullable())
+
+                sampling <- sampler.Start own.Time
+                metrics.Open(broker, apis)
+                serving.SetResult()
+
+            member _.OnLeaving _ = sampling.Dispose()
+    }
+
+    let running =
+        bed.Spawn(own, fun () -> task { do! stack.Run(StoreOpener openStore, (fun () -> []), observer) })
+
+    member _.Serving = serving.Task
+
+    /// Returns each series, with the labels that Prometheus adds, and its value.
+    member _.Scrape() =
+        let parse (line: string) =
+            let at = line.LastIndexOf ' '
+
+            let series =
+                if line.Contains '{' then
+                    line[.. at - 2] + ","
+                else
+                    line[.. at - 1] + "{"
+
+            $"{series}job=\"tansu\",instance=\"{host}\"}}", line[at + 1 ..]
+
+        let scrape () =
+            task {
+                do! metrics.RefreshAsync()
+                metrics.Broker.Problems.Current |> Seq.iter (_.Text >> complain)
+
+                return
+                    metrics.Write().Split '\n'
+                    |> Array.filter _.StartsWith("tansu_")
+                    |> Array.map parse
+            }
+
+        bed.Scheduler.Spawn(own, scrape)
+
+    member _.ShutDown() =
+        task {
+            bed.Scheduler.After(own, TimeSpan.Zero, stack.Stop)
+            do! running
+            bed.Scheduler.Kill own
+            stack.Crash false
+            port.Crash false
+        }
+
+/// Runs clients that are idle from minute 45 to 55.
+let private runClients (bed: Testbed) =
+    let partitions = Applications.partitionsOf bed
+
+    let produce delivery context =
+        Workloads.produce context {
+            Delivery = delivery
+            Partitions = partitions
+            DeliveryTimeout = TimeSpan.FromMinutes 2.0
+            MaxBatchesPerRound = 2
+            MaxValueBytes = 200
+            RestartChance = 0.01
+        }
+
+    let start name pauseMs work =
+        let next () =
+            task {
+                do!
+                    if bed.NowMs / 60_000 = 45 then
+                        bed.Until(55 * 60_000)
+                    else
+                        bed.Sleep pauseMs
+
+                return bed.NowMs < minutes * 60_000
+            }
+
+        Applications.start bed name None (fun context -> work { context with Continue = next })
+
+    Task.WhenAll [
+        start "producer" 1000 (produce Idempotent)
+        start "transactions" 10_000 (produce TransactionsV2)
+        start "consumer" 5000 (fun context -> Workloads.consume context partitions true)
+    ]
+
+/// Restarts three brokers in turn, scales to five and then to two, and scrapes each every minute.
+let private operate (bed: Testbed) (onSample: int -> string * string -> unit) () =
+    let standby = Bucket("s3://standby", bed.Scheduler, ignore)
+    let brokers = SortedDictionary<int, MonitoredBroker>()
+
+    let start number =
+        brokers[number] <- MonitoredBroker(bed, standby, number)
+        brokers[number].Serving
+
+    let stop number =
+        let broker = brokers[number]
+        brokers.Remove number |> ignore
+        broker.ShutDown()
+
+    task {
+        do! Task.WhenAll(List.map start [ 1; 2; 3 ])
+        do! Applications.setUp bed
+        bed.StartTimeline()
+        let clients = runClients bed
+
+        for minute in 1..minutes do
+            do! bed.Until(minute * 60_000)
+            let! scraped = Task.WhenAll [| for broker in brokers.Values -> broker.Scrape() |]
+            Array.concat scraped |> Array.iter (onSample minute)
+
+            if minute = 10 then
+                for number in 1..3 do
+                    do! stop number
+                    do! start number
+                    do! bed.Sleep 5000
+            elif minute = 20 then
+                do! Task.WhenAll(start 4, start 5)
+            elif minute = 25 then
+                do! Task.WhenAll(List.map stop [ 1; 4; 5 ]) :> Task
+
+        do! clients
+    }
+
+/// A run takes over its process, so the test starts this command.
+let command = "healthy-hour"
+
+/// Runs the hour with a seed. Prints each alarm, and writes the metrics as a test for promtool.
+let record (arguments: string list) =
+    let seed, path = int arguments[0], arguments[1]
+    let scheduler = Scheduler(Random seed, 20_000_000)
+    let findings = Findings((fun () -> scheduler.Now), false)
+    let plan = { BrokerCount = 3; PartitionCount = 6; Enabled = set [ Links ]; Clients = []; Injected = [] }
+    let bed = Testbed(scheduler, findings, plan, None, false)
+    let series, ruleText = Dictionary<string, string[]>(), File.ReadAllText rules
+
+    let onSample minute (name: string, value) =
+        if name.StartsWith "tansu_store_errors_total" && value <> "0" then
+            findings.Violation $"{name} is {value}"
+
+        if ruleText.Contains(name.Split('{')[0]) then
+            series.TryAdd(name, Array.create (minutes + 1) "stale") |> ignore
+            series[name][minute] <- value
+
+    let live _ =
+        task { do! bed.Spawn(bed.Director, operate bed onSample) }
+
+    let outcome =
+        Harness.run (Trial.ofSeed "Sound" seed) Map.empty scheduler findings Harness.isBug ignore live
+
+    let expect (query: string) (values: int list) = {|
+        expr = query
+        eval_time = $"{minutes}m"
+        exp_samples = [ for value in values -> {| labels = "{}"; value = value |} ]
+    |}
+
+    let test = {|
+        input_series = [
+            for one in series -> {| series = one.Key; values = String.concat " " one.Value |}
+        ]
+        interval = "1m"
+        promql_expr_test = [
+            expect "count_over_time(ALERTS{alertstate='firing'}[1h])" []
+            expect "count(tansu_standby_lag_seconds)" [ 1 ]
+            expect "sum(increase(tansu_commit_seconds_count[1h])) > bool 2000" [ 1 ]
+        ]
+    |}
+
+    File.WriteAllText(path, JsonSerializer.Serialize {| rule_files = [ rules ]; tests = [ test ] |})
+
+    let failures = [
+        yield! outcome.Violations
+        yield! outcome.Counts.Keys |> Seq.filter _.StartsWith("alarm")
+        if outcome.Counts.GetValueOrDefault "twins of writes" < 100 then
+            "too few writes were hedged"
+    ]
+
+    failures |> List.iter Console.Out.WriteLine
+    min 1 failures.Length
+
+let tests =
+    testList "simulation" [
+        testCase "a healthy hour with tail latency, restarts and scaling raises no alert, problem or warning"
+        <| fun () ->
+            let promtool = Machine.promtool ()
+            use scratch = new RealBroker.Scratch()
+
+            for line in [ [ "dotnet"; Machine.runner; command; "1" ]; [ promtool; "test"; "rules" ] ] do
+                let start =
+                    Diagnostics.ProcessStartInfo(line.Head, line.Tail @ [ $"{scratch.Path}/hour.yml" ])
+
+                start.RedirectStandardOutput <- true
+                use child = Diagnostics.Process.Start start
+                let output = child.StandardOutput.ReadToEnd()
+                child.WaitForExit()
+                Expect.equal child.ExitCode 0 output
+    ]
