@@ -74,15 +74,15 @@ module internal ClientCommands =
             flag
                 "--replication-factor"
                 "count"
-                "The number of replicas of each partition. [default: the broker's default.replication.factor]"
-            flag "--config" "name=value" "A topic configuration, such as retention.ms=7d; may be repeated."
+                "The replicas of each partition. Alias: -r. [default: the broker's default.replication.factor]"
+            flag "--config" "name=value" "A topic configuration, such as retention.ms=7d; may be repeated. Alias: -c."
             flag
                 "--assignment"
                 "brokers"
                 "The broker ids of each partition's replicas, instead of --partitions and --replication-factor: 0:1,1:0 is two partitions with two replicas each. Alias: --replica-assignment."
             flag "--if-not-exists" "" "Do not fail if the topic exists; leave it unchanged."
         ]
-        command "topic list" "List the topics with their sizes." [
+        command "topic list" "List the topics with their sizes, retention and cleanup policies." [
             flag
                 ""
                 "pattern"

@@ -33,6 +33,13 @@ module internal Habits =
         | "-n" -> [ "--count"; "--records" ]
         | "-o" -> [ "--from" ]
         | "-p" -> [ "--partition"; "--partitions" ]
+        | "-r"
+        | "--replicas" -> [ "--replication-factor" ]
+        | "-c"
+        | "--topic-config" -> [ "--config" ]
+        | "-k" -> [ "--key" ]
+        | "-z" -> [ "--compression" ]
+        | "--num" -> [ "--count" ]
         | "--as-of" -> [ "--at" ]
         | _ -> []
 
@@ -117,6 +124,15 @@ module internal Habits =
         | "--force"
         | "--confirm"
         | "--apply" -> [ "--execute" ]
+        | "alter-config"
+        | "add-partitions" -> [ "alter" ]
+        | "trim-prefix" -> [ "delete-records" ]
+        | "seek" -> [ "reset-offsets" ]
+        | "--set" -> [ "--config" ]
+        | "--offset" -> [ "--from" ]
+        | "-H" -> [ "--header" ]
+        | "-f" -> [ "--format" ]
+        | "-c"
         | "--max-messages"
         | "--limit" -> [ "--count" ]
         | "--time"

@@ -20,14 +20,15 @@ internal sealed partial class KafkaAdmin
     /// <returns>Null if the broker does not tell them to this client, or not soon.</returns>
     public async Task<DescribeLogDirsResponse.DescribeLogDirsResult[]?> TryDescribeLogDirsAsync(int nodeId, CancellationToken cancellationToken)
     {
-        var response = await TryAskAsync(nodeId, new DescribeLogDirsRequest { Topics = null }, cancellationToken);
+        var request = new DescribeLogDirsRequest { Topics = null };
+        var response = await TryAskAsync(Node(nodeId), request, cancellationToken);
         return response is { Results.Length: > 0 } ? response.Results : null;
     }
 
     /// <summary>Finds the levels of a broker's features.</summary>
     /// <exception cref="KafkaClientException">The broker does not answer.</exception>
     public async Task<BrokerFeatures> FeaturesAsync(int nodeId, CancellationToken cancellationToken) =>
-        FeaturesOf(await AskOnceAsync(nodeId, VersionsRequest(), cancellationToken));
+        FeaturesOf(await AskOnceAsync(Node(nodeId), VersionsRequest(), cancellationToken));
 
     /// <summary>Finds the levels of the features of the first broker that responds.</summary>
     /// <exception cref="KafkaClientException">No broker responds.</exception>
@@ -54,7 +55,7 @@ internal sealed partial class KafkaAdmin
     public Task RaiseFeatureAsync(
         int nodeId, string feature, int level, bool validateOnly, CancellationToken cancellationToken) =>
         client.AskAsync(
-            token => client.NodeAsync(nodeId, token),
+            Node(nodeId),
             new UpdateFeaturesRequest
             {
                 FeatureUpdates = [new() { Feature = feature, MaxVersionLevel = (short)level }],
@@ -73,7 +74,7 @@ internal sealed partial class KafkaAdmin
     public async Task<string?> TryBrokerConfigAsync(int nodeId, string name, CancellationToken cancellationToken)
     {
         var request = ConfigRequest((sbyte)ConfigResourceType.Broker, nodeId.ToString(CultureInfo.InvariantCulture), name);
-        var response = await TryAskAsync(nodeId, request, cancellationToken);
+        var response = await TryAskAsync(Node(nodeId), request, cancellationToken);
         return response is { Results: [{ Configs: [var config] }] } && config.Name == name ? config.Value : null;
     }
 
@@ -108,15 +109,17 @@ internal sealed partial class KafkaAdmin
         return byTopic;
     }
 
+    private Route Node(int nodeId) => token => client.NodeAsync(nodeId, token);
+
     // A list is useful without its details, so a broker that fails must neither end nor stall the command.
     private async Task<TResponse?> TryAskAsync<TRequest, TResponse>(
-        int nodeId, IRequest<TRequest, TResponse> request, CancellationToken cancellationToken)
+        Route route, IRequest<TRequest, TResponse> request, CancellationToken cancellationToken)
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
     {
         try
         {
-            return await AskOnceAsync(nodeId, request, cancellationToken);
+            return await AskOnceAsync(route, request, cancellationToken);
         }
         catch (KafkaClientException)
         {
@@ -125,7 +128,7 @@ internal sealed partial class KafkaAdmin
     }
 
     private async Task<TResponse> AskOnceAsync<TRequest, TResponse>(
-        int nodeId, IRequest<TRequest, TResponse> request, CancellationToken cancellationToken)
+        Route route, IRequest<TRequest, TResponse> request, CancellationToken cancellationToken)
         where TRequest : IRequest<TRequest, TResponse>
         where TResponse : class, IMessage<TResponse>
     {
@@ -134,7 +137,7 @@ internal sealed partial class KafkaAdmin
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         try
         {
-            var connection = await client.NodeAsync(nodeId, either.Token);
+            var connection = await route(either.Token);
             return await connection.AskAsync(request, either.Token);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)

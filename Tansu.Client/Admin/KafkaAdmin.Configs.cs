@@ -26,6 +26,42 @@ internal sealed partial class KafkaAdmin
         return (await DescribeAsync(OwnerOf(resource, name), request, cancellationToken)).Configs;
     }
 
+    /// <summary>Finds the cleanup settings of topics, as far as a broker soon reports them to this client.</summary>
+    public async Task<Dictionary<string, TopicCleanup>> CleanupsAsync(
+        IEnumerable<string> topics, CancellationToken cancellationToken)
+    {
+        const int TopicsPerRequest = 1000;
+        var found = new Dictionary<string, TopicCleanup>(StringComparer.Ordinal);
+        foreach (var some in topics.Chunk(TopicsPerRequest))
+        {
+            var request = new DescribeConfigsRequest
+            {
+                Resources = Array.ConvertAll(some, static name => new DescribeConfigsRequest.DescribeConfigsResource
+                {
+                    ResourceType = (sbyte)ConfigResourceType.Topic,
+                    ResourceName = name,
+                    ConfigurationKeys = ["cleanup.policy", "retention.ms", "retention.bytes"],
+                }),
+            };
+            if (await TryAskAsync(client.AnyAsync, request, cancellationToken) is not { } response)
+            {
+                break;
+            }
+
+            foreach (var result in response.Results)
+            {
+                string? Text(string name) => Array.Find(result.Configs, config => config.Name == name)?.Value;
+                long Limit(string name) => long.TryParse(Text(name), CultureInfo.InvariantCulture, out var n) ? n : -1;
+                if (Text("cleanup.policy") is { } policy)
+                {
+                    found[result.ResourceName] = new(policy, Limit("retention.ms"), Limit("retention.bytes"));
+                }
+            }
+        }
+
+        return found;
+    }
+
     /// <summary>Sets and deletes configurations, all of them or none.</summary>
     /// <param name="resource">The type of the owner.</param>
     /// <param name="name">A topic, a group, the id of a broker, or the empty string for all brokers.</param>

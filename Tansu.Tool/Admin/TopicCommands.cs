@@ -1,3 +1,4 @@
+using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -13,6 +14,17 @@ namespace Tansu.Tool.Admin;
 internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
 {
     private readonly KafkaAdmin _admin = new(client);
+
+    /// <summary>Whether a list includes each topic's retention and cleanup policy.</summary>
+    public bool ListsCleanup { get; init; } = true;
+
+    /// <summary>Writes a topic's cleanup settings, or nulls if they are unknown.</summary>
+    public static void WriteCleanup(Utf8JsonWriter json, TopicCleanup? cleanup)
+    {
+        json.WriteString("cleanupPolicy", cleanup?.Policy);
+        json.WriteNumberOrNull("retentionMs", cleanup?.RetentionMs);
+        json.WriteNumberOrNull("retentionBytes", cleanup?.RetentionBytes);
+    }
 
     /// <summary>Runs a task.</summary>
     /// <exception cref="KafkaClientException">The task failed completely.</exception>
@@ -89,10 +101,20 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
         var sizes = topics.Length == 0 ? [] : await _admin.TopicBytesAsync(metadata, cancellationToken);
         long? BytesOf(MetadataTopic topic) => sizes.TryGetValue(topic.Name ?? "", out var bytes) ? bytes : null;
         Array.Sort(topics, (one, other) => string.CompareOrdinal(one.Name, other.Name));
-        var table = new TextTable("TOPIC", "PARTITIONS", "REPLICAS", "ID", "SIZE");
+        var names = topics.Select(static topic => topic.Name ?? "");
+        var cleanups = ListsCleanup ? await _admin.CleanupsAsync(names, cancellationToken) : [];
+        TopicCleanup? CleanupOf(MetadataTopic topic) => cleanups.GetValueOrDefault(topic.Name ?? "");
+        var table = new TextTable("TOPIC", "PARTITIONS", "REPLICAS", "ID", "SIZE", "RETENTION", "CLEANUP");
         foreach (var topic in topics)
         {
-            table.Add(topic.Name, Number(topic.Partitions.Length), Number(ReplicasOf(topic)), IdOf(topic.TopicId), SizeOf(BytesOf(topic)));
+            table.Add(
+                topic.Name,
+                Number(topic.Partitions.Length),
+                Number(ReplicasOf(topic)),
+                IdOf(topic.TopicId),
+                SizeOf(BytesOf(topic)),
+                RetentionOf(CleanupOf(topic)),
+                CleanupOf(topic)?.Policy);
         }
 
         output.Table(table);
@@ -104,8 +126,23 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
             json.WriteNumber("replicationFactor", ReplicasOf(topic));
             json.WriteBoolean("internal", topic.IsInternal);
             json.WriteNumberOrNull("bytes", BytesOf(topic));
+            if (ListsCleanup)
+            {
+                WriteCleanup(json, CleanupOf(topic));
+            }
         }));
     }
+
+    /// <summary>Describes the limits that apply. Without the <c>delete</c> policy, none does.</summary>
+    private static string? RetentionOf(TopicCleanup? cleanup) => cleanup switch
+    {
+        null => null,
+        _ when !cleanup.Policy.Contains("delete", StringComparison.Ordinal) => "forever",
+        { RetentionMs: < 0, RetentionBytes: < 0 } => "forever",
+        { RetentionMs: < 0 } => SizeOf(cleanup.RetentionBytes),
+        { RetentionBytes: < 0 } => HistoryText.Length(cleanup.RetentionMs),
+        _ => $"{HistoryText.Length(cleanup.RetentionMs)},{SizeOf(cleanup.RetentionBytes)}",
+    };
 
     private async Task DescribeAsync(string[] names, CancellationToken cancellationToken)
     {

@@ -26,8 +26,10 @@ internal sealed class Bill(SurveyReport report, GivenPrice[] prices)
         var table = new TextTable("ITEM", "PER MONTH", "DOLLARS", "PRICE", "PRICE LIST");
         foreach (var item in _items)
         {
-            var price = $"{item.PriceName}={Text(item.Price, "0.########")}";
-            table.Add(item.Item, $"{Text(item.Quantity, "0.###")} {item.Unit}", Text(item.Dollars), price, item.Source);
+            var isRequests = item.Unit == "thousand";
+            var price = $"{item.PriceName}={Text(item.Price, "0.########")} per {(isRequests ? "1,000" : item.Unit)}";
+            var usage = isRequests ? Text(item.Quantity * 1000, "N0") : $"{Text(item.Quantity, "0.###")} {item.Unit}";
+            table.Add(item.Item, usage, Text(item.Dollars), price, item.Source);
         }
 
         output.Table(table);

@@ -42,15 +42,20 @@ internal sealed class ClusterCalls(
         RecordPieces Pieces() => new(request, answer, schemas, maxBytes);
         Task RunCommandAsync(KafkaClient client, CancellationToken token) =>
             ClusterCommand.RunAsync(client, TaskOf(request), answer.AsOutput(), token);
-        async Task ListAndCountAsync(KafkaClient client, CancellationToken token)
+        async Task ListTopicsAsync(KafkaClient client, CancellationToken token)
         {
-            await RunCommandAsync(client, token);
-            await topics.WriteCountsAsync(answer.Json);
+            await new TopicCommands(client, answer.AsOutput()) { ListsCleanup = false }
+                .RunAsync(TopicTask.NewListTopics([]), token);
+            if (request.Parameter("records") == "true")
+            {
+                await topics.WriteCountsAsync(answer.Json);
+                topics.WriteCleanups(answer.Json);
+            }
         }
 
         return (request.Method, request.Path) switch
         {
-            ("GET", "/api/topics") when request.Parameter("records") == "true" => ListAndCountAsync,
+            ("GET", "/api/topics") => ListTopicsAsync,
             ("GET", "/api/configs") when request.Parameter("group") is null => (client, token) =>
                 new ConfigCommands(client, answer.AsOutput()) { Unlisted = OwnTopicDefaults() }
                     .RunAsync(AllConfigsOf(ConfigOwner.NewOfTopic(request.Required("topic"))), token),
@@ -122,7 +127,6 @@ internal sealed class ClusterCalls(
 
         return (request.Method, request.Path) switch
         {
-            ("GET", "/api/topics") => ClientTask.NewOnTopics(TopicTask.NewListTopics([])),
             ("POST", "/api/topics") => ClientTask.NewOnTopics(
                 TopicTask.NewCreateTopics(
                     [Topic()], new NewTopicSettings(Partitions(), -1, ConfigsOf(request), [], false))),

@@ -14,8 +14,10 @@ using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
 using Tansu.Lake;
 using Tansu.Lake.Writing;
+using Tansu.Tool.Admin;
 using Tansu.Tool.Terminal;
 using Tansu.Web.Http;
+using TopicCleanup = Tansu.Client.TopicCleanup;
 
 namespace Tansu.Web.WebConsole;
 
@@ -46,6 +48,23 @@ internal sealed class ConsoleTopics(
         }
 
         json.WriteEndObject();
+    }
+
+    /// <summary>
+    /// Writes the distinct cleanup settings with their topics. The most common comes first and lists no topics, so that
+    /// thousands of them still fit in a response.
+    /// </summary>
+    public void WriteCleanups(Utf8JsonWriter json)
+    {
+        var groups = directory.All.Where(topic => Allows(Operation.Describe, topic.Name))
+            .GroupBy(topic => Allows(Operation.DescribeConfigs, topic.Name) ? CleanupOf(topic) : null)
+            .OrderByDescending(static same => same.Count())
+            .ToArray();
+        json.WriteObjects("cleanups", groups, same =>
+        {
+            TopicCommands.WriteCleanup(json, same.Key);
+            json.WriteStrings("topics", same == groups[0] ? [] : [.. same.Select(static topic => topic.Name)]);
+        });
     }
 
     /// <summary>Writes what a change of one setting would do to a topic's records. Changes nothing.</summary>
@@ -166,6 +185,13 @@ internal sealed class ConsoleTopics(
 
             return start - partition.LogStartOffset;
         }
+    }
+
+    private TopicCleanup CleanupOf(Topic topic)
+    {
+        var cleanup = CleanupModule.ofConfigs(Catalog.configsOf(cluster.Catalog, topic));
+        var policy = $"{(cleanup.Compacts ? "compact" : "")},{(cleanup.Deletes ? "delete" : "")}".Trim(',');
+        return new(policy, cleanup.RetentionMs, cleanup.RetentionBytes);
     }
 
     private long CountOf(Topic topic) => Enumerable.Range(0, topic.PartitionCount)

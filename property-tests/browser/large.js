@@ -68,7 +68,7 @@ exports.lists = async ({ page, see, row, open, press, type }) => {
     assert.equal(await urlsOf('Topics', 'Topic-1 1 0'), 1);
     assert.equal((await firstCells(page)).length, 100);
     await press('Records');
-    await row(/^wide 500 5,000 /);
+    await row(/^wide 500 5,000 .* 7 d delete$/);
     assert.deepEqual((await firstCells(page)).slice(0, 3), ['wide', 'urls', 'Topic-4321']);
     await type('Filter', 'tOPIC-432');
     await press('Topic');

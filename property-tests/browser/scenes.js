@@ -133,6 +133,7 @@ exports.tour = async user => {
     await producer.connect();
     await user.see(/Accepting writes; storage latency is [\d.]+ m?s/);
     await user.row('this broker');
+    await user.see('No backup recorded.');
     await browsing(user, producer);
     await changing(user);
     await user.page.setViewportSize({ width: 375, height: 700 });
@@ -144,6 +145,9 @@ exports.tour = async user => {
     await user.open('Audit');
     await user.row(`create topic ${topic}`);
     await fitsAndIsText(user.page);
+    await user.page.setViewportSize({ width: 900, height: 700 });
+    const { height } = await user.page.getByText('User:ANONYMOUS').last().boundingBox();
+    assert.ok(height < 30, 'a user name stays on one line beside a long topic name');
 };
 
 exports.login = async user => {

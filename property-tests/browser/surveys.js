@@ -33,7 +33,7 @@ exports.surveys = async ({ page, kafka, see, row, open, press, type }) => {
     await look(page, 'group');
 
     await open('Cost');
-    await row(/PUT and LIST requests AWS S3 Standard.* \$0.005 /);
+    await row(/PUT and LIST requests AWS S3 Standard.* [\d,]+ requests \$0.005 per 1,000 requests /);
     await press('Change prices');
     await type('put:', '10');
     await press('Apply');

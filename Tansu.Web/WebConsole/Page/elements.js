@@ -96,3 +96,6 @@ export const copyButton = (label, text) => button(label, async ({ target }) => {
         prompt('Copy this:', text);
     }
 });
+
+// Keeps a name in a table on one line, unless it is very long.
+export const unbroken = text => element('span.unbroken', text);

@@ -1,7 +1,7 @@
 // Shows the cluster's past: the history with its forks, the deleted topics, and the audit trail with the ways back.
 // Describing the history costs dozens of requests to the store, so each page does it only when it is opened.
 import { get } from './api.js';
-import { agree, ask, card, element, field, link, note, rowButton, title } from './elements.js';
+import { agree, ask, card, element, field, link, note, rowButton, title, unbroken } from './elements.js';
 import { bytes, duration, time, timeWithUnit } from './format.js';
 import { resetAsOf } from './groups.js';
 import { restore, undelete } from './restore.js';
@@ -64,7 +64,7 @@ export function past({ once }) {
             card('Forks and running restores', table(described.holds, 'None. "tansu fork" creates a fork.', {
                 Store: hold => hold.store,
                 Kind: hold => (hold.isFork ? 'fork' : 'restore'),
-                By: hold => hold.principal,
+                By: hold => unbroken(hold.principal),
                 '#As of': [hold => hold.momentMs, time],
                 '#Expires': [hold => hold.untilMs, time],
                 Id: hold => hold.id,
@@ -117,8 +117,8 @@ export function audit({ live, once }) {
     const [filter, list] = filtered(live, load, (changes, keep) =>
         card(null, table(keep(changes), none(changes, 'No changes yet.'), {
             '#Time': [change => change.timeMs, time],
-            Principal: change => change.principal,
-            From: change => change.address,
+            Principal: change => unbroken(change.principal),
+            From: change => unbroken(change.address),
             Change: change => `${change.action} ${change.subject}`,
             Details: change => change.details,
             '#': change => wayBack(change, oldestMs),
@@ -126,7 +126,7 @@ export function audit({ live, once }) {
     const reach = once(() => work.get('history').then(described => {
         ({ oldestMs } = described);
         list.refresh();
-        return note(link('history', undefined, 'The recovery window'), ` starts at ${time(oldestMs)}.`);
+        return note(link('recovery', undefined, 'The recovery window'), ` starts at ${time(oldestMs)}.`);
     }, error => note(`Nothing can be undone from here: ${error.message}`)));
     return [
         title('Audit', filter),

@@ -28,7 +28,7 @@ const SECTIONS = {
     transactions: { transactions },
     access: { access },
     audit: { audit },
-    history: { history: past },
+    recovery: { recovery: past, history: past },
     cost: { cost },
     warnings: { warnings },
 };

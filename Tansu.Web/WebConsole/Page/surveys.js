@@ -1,6 +1,6 @@
 // Shows what all brokers tell together: the busiest clients, the connections, and a month's bill.
 import { change, get } from './api.js';
-import { agree, ask, badge, button, card, element, field, link, note, rowButton, title } from './elements.js';
+import { agree, ask, badge, button, card, element, field, link, note, rowButton, title, unbroken } from './elements.js';
 import { bytes, counted, duration, number, sentence } from './format.js';
 import { place, remember } from './place.js';
 import { filterBox, table } from './tables.js';
@@ -21,7 +21,7 @@ const RATES = {
 
 const notices = answer => (answer.notices ?? []).map(text => element('p.banner.warning', `${sentence(text)}.`));
 const covered = answer => counted(answer.brokers.length, 'broker');
-const userName = principal => principal?.replace(/^User:/, '') ?? '–';
+const userName = principal => unbroken(principal?.replace(/^User:/, '') ?? '–');
 
 // Makes a page whose filter the brokers apply, since they send only the first rows.
 function clientsPage(page, live, draw) {
@@ -63,7 +63,7 @@ export const connections = ({ live }) => clientsPage('connections', live, (answe
     card(null, table(answer.connections.toSorted((one, other) => one.id.localeCompare(other.id)), 'No connections.', {
         Client: row => [row.clientId || '–', ' ', element('div.muted', row.software)],
         User: row => userName(row.user),
-        Address: row => row.address,
+        Address: row => unbroken(row.address),
         Broker: row => row.broker,
         'Last request': row => row.lastRequest ?? '–',
         '#Ago': [row => row.idleMs, duration],
@@ -72,9 +72,14 @@ export const connections = ({ live }) => clientsPage('connections', live, (answe
     })),
 ]);
 
+// Requests are priced by the thousand.
+const per = unit => `per ${unit === 'thousand' ? '1,000 requests' : unit}`;
+const usage = (quantity, { unit }) =>
+    (unit === 'thousand' ? counted(Math.round(quantity * 1000), 'request') : `${number(quantity)} ${unit}`);
+
 function askForPrices(items, onDone) {
     const byName = new Map(items.map(item => [item.priceName, item]));
-    const fields = [...byName].map(([name, { unit, price, source }]) => field(`${name}: dollars per ${unit}`,
+    const fields = [...byName].map(([name, { unit, price, source }]) => field(`${name}: dollars ${per(unit)}`,
         { name, type: 'number', min: 0, step: 'any', [source === 'given' ? 'value' : 'placeholder']: price }));
     ask('Prices', [note('Leave a field empty to use the list price.'), ...fields], 'Apply', async values => {
         remember({ prices: Object.entries(values).filter(([, text]) => text).map(pair => pair.join('=')).join(' ') });
@@ -94,8 +99,8 @@ export function cost({ live }) {
                 table(items, 'This store costs nothing.', {
                     Item: item => sentence(item.item),
                     'Price source': item => item.source,
-                    '#Monthly usage': [item => item.quantity, (quantity, item) => `${number(quantity)} ${item.unit}`],
-                    '#Price': [item => item.price, price => `$${price}`],
+                    '#Monthly usage': [item => item.quantity, usage],
+                    '#Price': [item => item.price, (price, item) => `$${price} ${per(item.unit)}`],
                     '#Cost': [item => item.dollars, MONEY.format],
                 }),
                 note(`Projected to 30 days from the last ${duration(answer.measuredMs)} on ${covered(answer)}, `,

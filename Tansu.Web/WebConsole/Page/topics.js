@@ -39,13 +39,29 @@ const create = () => ask('New topic', [
     return false;
 });
 
+// Retention limits apply only with the delete policy.
+const applies = (topic, limit) => topic.cleanupPolicy.includes('delete') && limit >= 0;
+
+function retainedMs(topic) {
+    if (topic.cleanupPolicy == null) return null;
+    return applies(topic, topic.retentionMs) ? topic.retentionMs : Infinity;
+}
+
+function retentionText(ms, topic) {
+    if (ms === null) return '–';
+    const limits = [ms < Infinity && duration(ms), applies(topic, topic.retentionBytes) && bytes(topic.retentionBytes)];
+    return limits.filter(Boolean).join(' or ') || 'forever';
+}
+
 export function topics({ live }) {
     const sizes = new Trail(2);
     async function load() {
         const answer = await get('topics', { records: true });
         const counts = new Map(Object.entries(answer.records));
         sizes.add(answer.topics.map(topic => [topic.name, topic.bytes]));
-        return answer.topics.map(topic => ({ ...topic, records: counts.get(topic.name) }))
+        const cleanups = new Map(answer.cleanups.flatMap(({ topics, ...same }) => topics.map(name => [name, same])));
+        const cleanupOf = ({ name }) => cleanups.get(name) ?? answer.cleanups[0];
+        return answer.topics.map(topic => ({ ...topic, ...cleanupOf(topic), records: counts.get(topic.name) }))
             .sort((one, other) => one.internal - other.internal);
     }
     const draw = (all, keep) => card(null, table(keep(all, topic => topic.name), none(all, 'No topics.'), {
@@ -54,6 +70,8 @@ export function topics({ live }) {
         '#Records': [topic => topic.records, number],
         '#Size': [topic => topic.bytes, bytes],
         '#Growth/s': [topic => sizes.rates(topic.name).at(-1), bytes],
+        '#Retention': [retainedMs, retentionText],
+        Cleanup: topic => topic.cleanupPolicy || '–',
     }));
     const [filter, list] = filtered(live, load, draw);
     const deleted = button('Deleted topics', () => (location.hash = address('deleted')));

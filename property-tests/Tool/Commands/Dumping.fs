@@ -163,7 +163,7 @@ let private guarded =
 
             let! _ = expect 0 "root" "acl create anna --topic * --operation all"
             let! listed = expect 0 "anna" "topic list t900"
-            Expect.stringEnds listed " -\n" "topics are listed without the permission for sizes"
+            Expect.isMatch listed " - +7d +delete\n" "topics are listed without the permission for sizes"
             let! shown = expect 0 "anna" "cluster"
             Expect.isFalse (shown.Contains scratch.Path) "nor is the store shown"
 

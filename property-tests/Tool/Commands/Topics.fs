@@ -72,8 +72,13 @@ let private walk =
 
             let! output = succeed [ "topic"; "list" ]
             let table = cells output
-            Expect.equal table[0] [ "TOPIC"; "PARTITIONS"; "REPLICAS"; "ID"; "SIZE" ] "headings"
-            Expect.equal table[1] [ "a"; "2"; "1"; text "topics.0.id" document; "0B" ] "a row"
+
+            Expect.equal
+                table[0]
+                [ "TOPIC"; "PARTITIONS"; "REPLICAS"; "ID"; "SIZE"; "RETENTION"; "CLEANUP" ]
+                "headings"
+
+            Expect.equal table[1] [ "a"; "2"; "1"; text "topics.0.id" document; "0B"; "1s"; "delete" ] "a row"
             Expect.hasLength (text "topics.0.id" document) 22 "16 bytes in base64"
 
             let! _ =
@@ -232,4 +237,27 @@ let private severalBrokers =
             Expect.equal output "" "none is left"
         })
 
-let tests = testList "topic" [ walk; assignment; outside; severalBrokers ]
+let private retention =
+    testCase "the list shows the retention limits that apply"
+    <| fun () ->
+        use scratch = new Scratch()
+        use broker = start scratch
+
+        let tell (line: string) =
+            (succeed broker.Bootstrap (List.ofArray (line.Split ' '))).Result
+
+        for creation, expected in
+            [
+                "a", [ "7d"; "delete" ]
+                "b -c cleanup.policy=compact", [ "forever"; "compact" ]
+                "c -c retention.ms=-1", [ "forever"; "delete" ]
+                "d -c retention.ms=-1 -c retention.bytes=1GiB", [ "1.0GiB"; "delete" ]
+                "e -c cleanup.policy=compact,delete -c retention.bytes=1GiB", [ "7d,1.0GiB"; "compact,delete" ]
+            ] do
+            tell $"topic create {creation}" |> ignore
+            Expect.equal (cells (tell "topic ls") |> List.last |> List.skip 5) expected creation
+
+        Expect.equal (number "topics.0.retentionMs" (json (tell "topic ls --json"))) 604_800_000L "as JSON"
+
+let tests =
+    testList "topic" [ walk; retention; assignment; outside; severalBrokers ]
