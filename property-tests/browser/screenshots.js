@@ -33,7 +33,7 @@ exports.screenshots = async ({ page, kafka, see, open }) => {
     await page.setViewportSize({ width: 390, height: 760 });
     await sleep(60_000);
     await shoot('phone');
-    await page.setViewportSize({ width: 1100, height: 860 });
+    await page.setViewportSize({ width: 1100, height: 844 });
     await open('Overview');
     await see(/Accepting writes/);
     await shoot('overview');
