@@ -14,7 +14,7 @@ type ArchiveLimits = {
     HasCuts: bool
     /// The least memory that a new object has to free, in bytes.
     MinBytes: int64
-    /// The same for groups. Archived groups have no lag metrics, so groups stay longer.
+    /// The same for groups. Lists and lag metrics have to scan archived groups, so groups stay longer.
     MinGroupBytes: int64
     /// The fewest aborted transactions that leave a partition, since a page takes as much memory as three.
     MinAborted: int

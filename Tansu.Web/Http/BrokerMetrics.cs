@@ -96,6 +96,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
     /// <summary>Renews the observations that are too old for a scrape. Never fails.</summary>
     public Task RefreshAsync() => Task.WhenAll(
+        _opened?.Lags.RefreshAsync() ?? Task.CompletedTask,
         Broker?.Cluster.Standby?.RefreshAsync(Engine.Standby.Freshness.Scrape) ?? Task.CompletedTask,
         Broker?.Cluster.LastBackup.RefreshAsync(BackupCheckAge) ?? Task.CompletedTask);
 
@@ -138,7 +139,8 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             ProblemMetrics.WriteFailures(text, opened.Broker.StoreMeasures, opened.Broker.Cluster.DataStore?.Measures);
             UsageMetrics.Write(text, opened.Broker.Usage);
             UsageMetrics.WriteCreators(text, opened.Broker.Usage, opened.Broker.Cluster.StateBudget.IsLastingLarge);
-            ContentMetrics.Write(text, opened.Broker.Cluster, opened.Broker.Topics);
+            ContentMetrics.Write(text, opened.Broker.Cluster);
+            opened.Lags.Write(text);
             TableMetrics.Write(text, opened.Broker.Cluster, opened.Broker.TimeProvider.NowMs());
             StandbyMetrics.Write(text, opened.Broker.Cluster.Standby);
             text.Gauge("tansu_backup_timestamp_seconds", "Recovery point of the last backup, in Unix time.");
@@ -416,5 +418,8 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         text.Counter("process_cpu_seconds_total", "Total user and system CPU time.").Sample(Environment.CpuUsage.TotalTime.TotalSeconds);
     }
 
-    private sealed record Opened(BrokerCore Broker, ApiTable Apis);
+    private sealed record Opened(BrokerCore Broker, ApiTable Apis)
+    {
+        public LagMetrics Lags { get; } = new(Broker.Cluster, Broker.Topics, Broker.TimeProvider);
+    }
 }

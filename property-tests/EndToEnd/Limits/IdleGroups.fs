@@ -1,6 +1,7 @@
 /// A broker of 256 MiB works with more idle groups than fit into its memory.
 module Tansu.PropertyTests.EndToEnd.IdleGroups
 
+open System.Text.RegularExpressions
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
@@ -46,8 +47,18 @@ let private offsetsOf (caller: Caller) (groupId: string) =
             for one in topic.Partitions -> one.CommittedOffset
     ]
 
+/// Waits until the metrics have this many series of each lag.
+let private expectLags (broker: FlaggedBroker) (expected: (string * int) list) =
+    let lags () =
+        Regex.Matches(snd (broker.Page "/metrics"), @"(?m)^tansu_group_lag\{.* (\d+)$")
+        |> Seq.countBy _.Groups[1].Value
+        |> List.ofSeq
+
+    askUntil RealBroker.patience lags ((=) expected) (fun last -> $"the lags are %A{last}")
+    |> ignore
+
 let tests =
-    testCase "60 MB of idle groups are described and undeleted with 256 MiB" (fun () ->
+    testCase "60 MB of idle groups are described, undeleted and monitored with 256 MiB" (fun () ->
         use scratch = new RealBroker.Scratch()
 
         let start (more: string) =
@@ -73,4 +84,22 @@ let tests =
                 Expect.equal ran.ExitCode 0 $"{line}: {ran.Error}\n{broker.Process.Log}"
 
             // A restore lowers offsets to the ends of their partitions.
-            Expect.allEqual (Array.map (offsetsOf caller) groups) [ 1L; 0L ] "restored offsets"))
+            Expect.allEqual (Array.map (offsetsOf caller) groups) [ 1L; 0L ] "restored offsets"
+            caller.Produce 1
+            expectLags broker [ "1", groups.Length ])
+
+        // A new broker has never had the archived groups in memory.
+        use broker = start source
+        let caller = broker.Connect()
+        expectLags broker [ "1", groups.Length ]
+        commit caller "g0" [ 0 ] 2L
+        Expect.isLessThan (broker.Metric "tansu_groups{state=\"Empty\"}") 500.0 "groups in memory"
+        Expect.equal (run broker.Process.Bootstrap (words "group delete g1")).Result.ExitCode 0 "the deletion"
+        caller.Produce 1
+        expectLags broker [ "2", groups.Length - 2; "1", 1 ]
+
+        // Groups without lag do not displace them.
+        for number in 1..1500 do
+            commit caller $"a{number}" [ 0 ] 3L
+
+        expectLags broker [ "2", groups.Length - 2; "1", 1; "0", 2001 - groups.Length ])
