@@ -117,7 +117,8 @@ module internal ClientCommands =
             execute
         ]
         command "topic undelete" "Recover a deleted Tansu topic with its records, configs and committed offsets." [
-            flag "" "name" "The topic. Its most recent deletion is undone, and must be within the recovery window."
+            flag "" "name" "The topic. If a client has re-created it and it never had a record, it is replaced."
+            flag "--id" "id" "The deletion to undo, from `tansu topic list --deleted`. [default: the most recent]"
             flag "--as" "name" "The name of the new topic. [default: the old name]"
             execute
         ]

@@ -344,7 +344,8 @@ module internal ClientReading =
 
         match one "--at" typed with
         | Some text -> RestoreTopic(topic, newName, valued "--at" pastTime text, has "--execute" typed)
-        | None when command = "topic undelete" -> UndeleteTopic(topic, newName, has "--execute" typed)
+        | None when command = "topic undelete" ->
+            UndeleteTopic(topic, newName, Option.toObj (one "--id" typed), has "--execute" typed)
         | None -> refuse "--at is required. `tansu audit` shows the times of changes"
 
     let private deleteRecords typed =

@@ -23,7 +23,8 @@ type HistoryTask =
     | SetHistoryLength of lengthMs: Nullable<int64> * execute: bool
     /// List the deleted topics that fit one of the patterns; all of them if none is given.
     | ListDeletedTopics of patterns: string array
-    | UndeleteTopic of topic: string * newName: string * execute: bool
+    /// Undo the deletion of the topic with this id; null for the name's last deletion.
+    | UndeleteTopic of topic: string * newName: string * id: (string | null) * execute: bool
     | RestoreTopic of topic: string * newName: string * time: PastTime * execute: bool
     /// Show the standby. With `check`, fail unless it is current.
     | DetachFromStandby of execute: bool

@@ -3,7 +3,6 @@ using Tansu.Broker.Access;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Client.Operations;
-using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Groups;
@@ -40,10 +39,23 @@ internal sealed class HistoryWork(
     }
 
     /// <inheritdoc cref="ListDeletedTopics"/>
-    public async Task<DeletedTopicReport[]> ListDeletedAsync() => Array.ConvertAll(
-        await History.DeletedTopicsAsync(job.Ending.Token),
-        static one => new DeletedTopicReport(
-            one.DeletedName, KafkaUuid.ToText(one.DeletedId.Value), one.DeletedPartitions, one.DeletedAtMs));
+    public async Task<DeletedTopicReport[]> ListDeletedAsync(ListDeletedTopics list)
+    {
+        var all = await History.DeletedTopicsAsync(job.Ending.Token);
+        var names = (list.SizesOf ?? "").Split(',').ToHashSet(StringComparer.Ordinal);
+        var chosen = Array.FindAll(all, one => list.SizesOf == "" || names.Contains(one.DeletedName));
+        var measured = (chosen.Length == 0 ? [] : await History.MeasureAsync(chosen, job.Ending.Token))
+            .ToDictionary(static one => one.Topic);
+        return Array.ConvertAll(all, topic =>
+        {
+            var one = measured.GetValueOrDefault(topic) ?? new Deletion(topic);
+            return new DeletedTopicReport(topic.DeletedName, one.Id, topic.DeletedPartitions, topic.DeletedAtMs)
+            {
+                Offsets = one.Offsets,
+                Bytes = one.Bytes,
+            };
+        });
+    }
 
     /// <summary>Lists the offsets that a group had committed at a moment.</summary>
     public async Task<PastOffsetReport[]> ReadOffsetsAsync(ReadPastOffsets read) =>
@@ -77,21 +89,35 @@ internal sealed class HistoryWork(
     }
 
     /// <summary>Plans or makes a topic from its past.</summary>
-    public async Task<RestoredTopicReport> RestoreAsync(RestoreTopic restore)
-    {
-        if (InternalTopics.IsInternal(restore.NewName))
-        {
-            throw new RestoreException(
-                $"{restore.NewName} is the name of an internal topic. Choose another one with --as.");
-        }
-
-        var plan = await History.RestoreTopicAsync(
+    public async Task<RestoredTopicReport> RestoreAsync(RestoreTopic restore) => Describe(
+        await History.RestoreTopicAsync(
             restore.Topic,
-            restore.NewName,
+            RequireOrdinary(restore.NewName),
             restore.MomentMs,
             restore.Executes ? submit : null,
             job.Tell,
-            job.Ending.Token);
+            job.Ending.Token));
+
+    /// <summary>Plans or undoes one of a name's deletions.</summary>
+    public async Task<RestoredTopicReport> UndeleteAsync(UndeleteById undelete) => Describe(
+        await History.UndeleteAsync(
+            undelete.Topic,
+            RequireOrdinary(undelete.NewName),
+            undelete.Id,
+            undelete.Executes ? submit : null,
+            job.Tell,
+            job.Ending.Token));
+
+    /// <summary>Describes a fork or a running restore.</summary>
+    public static HoldReport ReportOf(Hold hold) => new(
+        hold.HoldId, hold.IsOfFork, hold.HeldFor, hold.HeldBy.ActingPrincipal, hold.HeldMomentMs, hold.HeldUntilMs);
+
+    private static string RequireOrdinary(string name) => InternalTopics.IsInternal(name)
+        ? throw new RestoreException($"{name} is the name of an internal topic. Choose another one with --as.")
+        : name;
+
+    private static RestoredTopicReport Describe(TopicRestorePlan plan)
+    {
         return new RestoredTopicReport(
             plan.Topic.Name,
             plan.Topic.PartitionCount,
@@ -105,10 +131,6 @@ internal sealed class HistoryWork(
             Warnings = [.. plan.Warnings],
         };
     }
-
-    /// <summary>Describes a fork or a running restore.</summary>
-    public static HoldReport ReportOf(Hold hold) => new(
-        hold.HoldId, hold.IsOfFork, hold.HeldFor, hold.HeldBy.ActingPrincipal, hold.HeldMomentMs, hold.HeldUntilMs);
 
     private static long MsOf(TimeSpan time) => (long)time.TotalMilliseconds;
 

@@ -79,9 +79,10 @@ internal sealed class OperationService(
             ReadHistoryLength => new(new HistoryLengthReport((long)access.HistoryLength.TotalMilliseconds)),
             DescribeHistory => await OnHistoryAsync(call, static work => work.DescribeAsync()),
             SetHistoryLength set => await OnHistoryAsync(call, work => work.SetLengthAsync(set)),
-            ListDeletedTopics => await OnHistoryAsync(call, static work => work.ListDeletedAsync()),
+            ListDeletedTopics list => await OnHistoryAsync(call, work => work.ListDeletedAsync(list)),
             ReadPastOffsets read => await OnHistoryAsync(call, work => work.ReadOffsetsAsync(read)),
             RestoreTopic restore => await OnHistoryAsync(call, work => work.RestoreAsync(restore)),
+            UndeleteById undelete => await OnHistoryAsync(call, work => work.UndeleteAsync(undelete)),
             _ => throw new ArgumentOutOfRangeException(nameof(call)),
         };
     }

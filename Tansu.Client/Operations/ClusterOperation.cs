@@ -26,6 +26,7 @@ namespace Tansu.Client.Operations;
 [JsonDerivedType(typeof(ListDeletedTopics), "deleted-topics")]
 [JsonDerivedType(typeof(ReadPastOffsets), "past-offsets")]
 [JsonDerivedType(typeof(RestoreTopic), "restore-topic")]
+[JsonDerivedType(typeof(UndeleteById), "undelete-by-id")]
 internal abstract record ClusterOperation
 {
     /// <summary>Whether the operation changes the cluster. A change runs as a job, also without its client.</summary>
@@ -89,7 +90,11 @@ internal sealed record SetHistoryLength(long? LengthMs, bool Executes) : Cluster
 }
 
 /// <summary>Lists the deleted topics that can come back, the newest first.</summary>
-internal sealed record ListDeletedTopics : ClusterOperation<DeletedTopicReport[]>;
+internal sealed record ListDeletedTopics : ClusterOperation<DeletedTopicReport[]>
+{
+    /// <summary>The names to measure, separated by commas; empty for all, and null for none.</summary>
+    public string? SizesOf { get; set; }
+}
 
 /// <summary>Lists the offsets that a group had committed at a moment.</summary>
 internal sealed record ReadPastOffsets(string Group, long MomentMs) : ClusterOperation<PastOffsetReport[]>
@@ -112,6 +117,15 @@ internal sealed record RestoreTopic(string Topic, string NewName, long? MomentMs
     /// <summary>The moment, which is not before 1970.</summary>
     public long? MomentMs { get; } = MomentMs < 0 ? 0 : MomentMs;
 
+    internal override bool Changes => Executes;
+}
+
+/// <summary>
+/// Undoes one of a name's deletions. As a field of <see cref="RestoreTopic"/>, older brokers would ignore the id.
+/// </summary>
+internal sealed record UndeleteById(string Topic, string NewName, string Id, bool Executes)
+    : ClusterOperation<RestoredTopicReport>
+{
     internal override bool Changes => Executes;
 }
 

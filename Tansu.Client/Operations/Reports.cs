@@ -90,7 +90,14 @@ internal sealed record HistoryChangeReport(long LengthMs, long WantedMs, long Ol
 /// <param name="Id">The id that the topic had, as Kafka's tools show it.</param>
 /// <param name="Partitions">The number of partitions.</param>
 /// <param name="DeletedAtMs">The moment of the deletion.</param>
-internal sealed record DeletedTopicReport(string Name, string Id, long Partitions, long DeletedAtMs);
+internal sealed record DeletedTopicReport(string Name, string Id, long Partitions, long DeletedAtMs)
+{
+    /// <summary>The number of offsets between the starts and the ends of all partitions; null if unknown.</summary>
+    public long? Offsets { get; set; }
+
+    /// <summary>The stored size of the records; null if unknown.</summary>
+    public long? Bytes { get; set; }
+}
 
 /// <summary>The topic that an undelete or a restore makes.</summary>
 /// <param name="Name">The name of the new topic.</param>

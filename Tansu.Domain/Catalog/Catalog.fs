@@ -689,6 +689,15 @@ module Catalog =
             |> judged validateOnly
         | FinishRestore(topic, sourceId, origins, lakeUrl) ->
             finishRestore settings state topic sourceId origins lakeUrl |> judged false
+        | ReplacingTopic(topicId, command) ->
+            let deletion, _ = judgeDeletion context.NowMs state (ById topicId)
+            let without = List.fold (evolve settings) state deletion
+            let decision = decide settings without command context
+
+            if decision.Events |> Array.exists _.IsTopicCreated then
+                { decision with Events = Array.append (List.toArray deletion) decision.Events }
+            else
+                decision
         | AbandonRestore topicId when state.History.PendingRestores.ContainsKey topicId.Value -> {
             Events = [| HistoryChanged(RestoreAbandoned topicId) |]
             Reply = CatalogDone

@@ -145,6 +145,7 @@ let growth (event: CatalogEvent) (before: CatalogState) (after: CatalogState) =
 let rec precedence (command: CatalogCommand) =
     match command with
     | WithReplicas(_, command)
+    | ReplacingTopic(_, command)
     | Audited(_, command) -> precedence command
     | CreateTopics _
     | BeginRestore _

@@ -268,6 +268,9 @@ type CatalogCommand =
     /// Begin a leader epoch because the store has lost commits that a broker saw in `seenEpoch`, unless later epochs
     /// already report these end offsets.
     | NoteRollback of seenEpoch: int * ends: Map<Guid, int64[]>
+    /// Decide a step of a restore as if this topic were deleted. The step that creates the restored topic deletes it in
+    /// the same entry, so that no client can take the name in between.
+    | ReplacingTopic of topicId: TopicId * command: CatalogCommand
 
 /// Events of the catalog.
 type CatalogEvent =

@@ -175,6 +175,23 @@ let positionsOf (source: TopicId) (groups: seq<KeyValuePair<string, Group>>) (to
 /// The same topic with another id and name. It keeps its shards, since only those can refer to its objects.
 let renamed (id: TopicId) (name: string) (topic: Topic) = { topic with Id = id; Name = name }
 
+/// Whether a topic has taken over the name of a deleted one. A restored topic keeps its time of creation, so repeating
+/// an undelete does not bring back the topic that it has replaced.
+let isRecreation (source: Topic) (present: Topic) =
+    present.Name = source.Name
+    && present.Id <> source.Id
+    && present.CreatedAtMs >= source.CreatedAtMs
+
+/// Whether a topic has ever had a record, even one that has been deleted since.
+let wasWritten (topicId: TopicId) (shards: seq<ShardState>) =
+    shards
+    |> Seq.collect _.Partitions
+    |> Seq.exists (fun item -> item.Key.TopicId = topicId && item.Value.HighWatermark > 0L)
+
+/// The name that keeps the records which reached a topic while a restore replaced it. Names have up to 249 characters.
+let nameOfReplaced (topic: Topic) =
+    topic.Name[..229] + "-replaced-" + topic.Id.Value.ToString("N").Substring(0, 8)
+
 /// The state of a shard without the topics that the catalog does not have: deleted ones, and unfinished restores.
 let withoutUnknown (catalog: CatalogState) (timeMs: int64) (state: ShardState) =
     let unknown =

@@ -2,6 +2,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
+using Tansu.Engine.Archive;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Restoring;
@@ -146,8 +147,7 @@ public sealed class ClusterCopy : IAsyncDisposable
             MomentMs = _moment.TimeMs,
             ReplacedMomentMs = target?.MomentMs,
             Topics = _moment.Catalog.TopicsById.Count,
-            Groups = _moment.Shards.Sum(
-                static shard => shard.State.Groups.Values.Count(static one => !GroupModule.isForgotten(one))),
+            Groups = await _request.Patience.RunAsync(() => CountGroupsAsync(cancellationToken), cancellationToken),
             Users = Restoration.securityOfCopy(_moment.LatestCatalog.Security, _moment.Catalog.Security).Users.Count,
             IsSecuredSince = Restoration.isSecuredSince(_moment.LatestCatalog.Security, _moment.Catalog.Security),
             Schemas = _moment.Schemas?.Schemas.Count ?? 0,
@@ -155,6 +155,31 @@ public sealed class ClusterCopy : IAsyncDisposable
                 .Sum(PartitionModule.sizeBytes),
             BytesToCopy = bytes,
         };
+    }
+
+    /// <summary>Counts the groups, including archived ones. A copy restarts the retention of their offsets.</summary>
+    private async Task<int> CountGroupsAsync(CancellationToken cancellationToken)
+    {
+        var count = 0;
+        for (var index = 0; index < _moment.Shards.Length; index++)
+        {
+            var state = _moment.Shards[index].State;
+            count += state.Groups.Values.Count(static one => !GroupModule.isForgotten(one));
+            if (ArchiveRules.runsOf(ArchiveKind.Groups, state) is not [_, ..] runs)
+            {
+                continue;
+            }
+
+            var (_, reader) = await OpenShardAsync(index, cancellationToken);
+            var archive = new RunReader(reader.Index, new(0), new(0));
+            await foreach (var (_, stored) in archive.ScanAsync(runs, cancellationToken))
+            {
+                var row = (ArchiveRow.OfGroup)RowCodec.Decode(ArchiveKind.Groups, stored.Key, stored.Value);
+                count += state.Groups.ContainsKey(row.groupId) || GroupModule.isForgotten(row.group) ? 0 : 1;
+            }
+        }
+
+        return count;
     }
 
     private async Task<string> WriteAsync(Hold? hold, CancellationToken cancellationToken)

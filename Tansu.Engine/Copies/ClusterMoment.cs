@@ -119,8 +119,15 @@ internal sealed class ClusterMoment
         IsSuperseded = catalog.Role is StoreRole.Closed or StoreRole.Fenced;
         if (catalog.Note is { Role: not StoreRole.Open } role)
         {
-            request.OnNotice?.Invoke(
-                $"the source {ClusterMovedException.Describe(role.Role, role.OtherUrl)}, and may lack newer records");
+            var source = $"the source {ClusterMovedException.Describe(role.Role, role.OtherUrl)}";
+            if (request.IsBackup && IsSuperseded)
+            {
+                throw new RestoreException(
+                    $"{source}, so it lacks the cluster's newer records. Back up the primary store instead. To copy "
+                    + "the old store anyway, use `tansu restore`.");
+            }
+
+            request.OnNotice?.Invoke($"{source}, and may lack newer records");
         }
 
         var attached = LatestCatalog.DataStore.TryGet(out var named) ? named : null;

@@ -39,6 +39,9 @@ public sealed record CopyRequest(string FromUrl, string ToUrl) : CopyOptions
     /// <summary>Whether the copy reads the cluster's objects, and so gets none of them.</summary>
     public bool IsFork { get; init; }
 
+    /// <summary>Whether the copy fails if the cluster has moved from the source to another store.</summary>
+    public bool IsBackup { get; init; }
+
     /// <summary>
     /// The time for which the cluster keeps the objects of a fork. With null nothing is written to the cluster's store,
     /// and the fork lasts only while no broker runs there.

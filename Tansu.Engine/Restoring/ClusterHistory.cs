@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Codec;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
 using Tansu.Engine.Schemas;
@@ -32,6 +33,9 @@ public sealed record PastOffset(string Topic, int Partition, long Offset, bool I
 /// </summary>
 public sealed class ClusterHistory
 {
+    /// <summary>Measuring a deleted topic replays its shards, which can take minutes on object storage.</summary>
+    private static readonly TimeSpan MaxMeasuringTime = TimeSpan.FromSeconds(10);
+
     private readonly CatalogLog _catalog;
     private readonly ShardSet _shards;
     private readonly SchemaRegistry _schemas;
@@ -96,6 +100,19 @@ public sealed class ClusterHistory
         return [.. _catalog.State.History.DeletedTopics.Where(one => one.DeletedAtMs > oldestMs).Reverse()];
     }
 
+    /// <summary>Adds sizes to deleted topics, in order, as far as time and memory allow.</summary>
+    public async Task<Deletion[]> MeasureAsync(DeletedTopic[] topics, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await ReadAsync(0, () => ReadSizesAsync(topics, cancellationToken));
+        }
+        catch (RestoreException)
+        {
+            return Array.ConvertAll(topics, static one => new Deletion(one));
+        }
+    }
+
     /// <summary>The offsets that a group had committed at a moment, by topic and partition.</summary>
     public Task<PastOffset[]> OffsetsAsync(string groupId, long momentMs, CancellationToken cancellationToken) =>
         ReadAsync(momentMs, async () =>
@@ -157,15 +174,37 @@ public sealed class ClusterHistory
                 ? await PastTopic.ReadDeletedAsync(_past, deleted!, _shards.Count, cancellationToken)
                 : await PastTopic.ReadAsync(
                     _past, _catalog.Replica.Current, _shards, (source, atMs), cancellationToken);
-            var restore = new TopicRestore(topic, name, await _schemas.ReadAsync(), _catalog, _shards, _past, _options);
-            await restore.ValidateAsync();
-            var plan = await restore.Archived.AddToAsync(restore.Plan, cancellationToken);
-            if (submit is not null)
+            var others = momentMs is null ? await MeasureOthersAsync(deleted!, cancellationToken) : [];
+            if (topic.Offsets == 0 && Array.Exists(others, static one => one.Offsets != 0))
             {
-                await restore.RunAsync(_store.Blobs, submit, onStep, cancellationToken);
+                throw new RestoreException(
+                    $"the topic {source} was empty at its last deletion, so a client may have re-created it. Choose a "
+                    + $"deletion with --id: {Deletion.Describe([new(deleted!, 0, 0), .. others])}.");
             }
 
-            return plan;
+            var plan = await RestoreAsync(topic, name, submit, onStep, cancellationToken);
+            return others.Length == 0
+                ? plan
+                : Warn(plan, $"The name has earlier deletions, which --id selects: {Deletion.Describe(others)}.");
+        });
+    }
+
+    /// <summary>Like <see cref="RestoreTopicAsync"/>, for the deleted topic with a <see cref="Deletion.Id"/>.</summary>
+    public async Task<TopicRestorePlan> UndeleteAsync(
+        string source,
+        string name,
+        string id,
+        Func<CatalogCommand, TimeSpan, Task<CatalogReply>>? submit,
+        Action<string> onStep,
+        CancellationToken cancellationToken)
+    {
+        await _catalog.CatchUpAsync(_options.StoreTimeout);
+        var deleted = FindDeleted(source, id);
+        return await ReadAsync(deleted.DeletedAtMs, async () =>
+        {
+            onStep("loading the recovery point");
+            var topic = await PastTopic.ReadDeletedAsync(_past, deleted, _shards.Count, cancellationToken);
+            return await RestoreAsync(topic, name, submit, onStep, cancellationToken);
         });
     }
 
@@ -178,6 +217,110 @@ public sealed class ClusterHistory
     /// <summary>Gives up restores. The shards keep their partitions until the removals are finished.</summary>
     internal Task AbandonAsync(IEnumerable<TopicId> ids) => Task.WhenAll(
         ids.Select(id => _catalog.SubmitAsync(CatalogCommand.NewAbandonRestore(id), _options.StoreTimeout)));
+
+    private static TopicRestorePlan Warn(TopicRestorePlan plan, string warning) =>
+        plan with { Warnings = [.. plan.Warnings, warning] };
+
+    private DeletedTopic FindDeleted(string name, string id) =>
+        _catalog.State.History.DeletedTopics.FindLast(one => one.DeletedName == name && new Deletion(one).Id == id)
+        ?? throw new RestoreException(
+            $"there is no deleted topic {name} with the id {id}. `tansu topic list --deleted` shows the ids.");
+
+    private async Task<TopicRestorePlan> RestoreAsync(
+        PastTopic topic,
+        string name,
+        Func<CatalogCommand, TimeSpan, Task<CatalogReply>>? submit,
+        Action<string> onStep,
+        CancellationToken cancellationToken)
+    {
+        var restore = new TopicRestore(topic, name, await _schemas.ReadAsync(), _catalog, _shards, _past, _options);
+        await restore.ValidateAsync();
+        var plan = await restore.Archived.AddToAsync(restore.Plan, cancellationToken);
+        if (topic.Offsets == 0)
+        {
+            plan = Warn(plan, "The topic had no records at that time. See `tansu topic list --deleted` for others.");
+        }
+
+        if (submit is not null)
+        {
+            await restore.RunAsync(_store.Blobs, submit, onStep, cancellationToken);
+        }
+
+        if (restore.Replaced is not { } replaced)
+        {
+            return plan;
+        }
+
+        plan = Warn(plan, $"This replaces the empty topic {name}, which was re-created after the deletion. Running "
+            + "consumers may keep their position in it instead of the restored offsets, and read records again.");
+        return submit is not null && await KeepLateRecordsAsync(replaced, submit, onStep, cancellationToken) is { } kept
+            ? Warn(plan, $"Records arrived while the empty topic was being replaced. They are in the topic {kept}.")
+            : plan;
+    }
+
+    /// <summary>
+    /// Undeletes a replaced topic under another name if it got records after its last check. No write spans the catalog
+    /// and the shards, so they accept records until they have dropped the topic. Returns the name, or null.
+    /// </summary>
+    private async Task<string?> KeepLateRecordsAsync(
+        Topic replaced,
+        Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit,
+        Action<string> onStep,
+        CancellationToken cancellationToken)
+    {
+        var (id, name) = (KafkaUuid.ToText(replaced.Id.Value), Restoration.nameOfReplaced(replaced));
+        try
+        {
+            onStep("checking the replaced topic for late records");
+            await _catalog.FinishRemovalsAsync(_options.StoreTimeout);
+            var late = await PastTopic.ReadDeletedAsync(
+                _past, FindDeleted(replaced.Name, id), _shards.Count, cancellationToken);
+            return late.Offsets == 0
+                ? null
+                : (await RestoreAsync(late, name, submit, onStep, cancellationToken)).Topic.Name;
+        }
+        catch (Exception failure) when (failure is RestoreException or StoreException or TimeoutException)
+        {
+            throw new RestoreException(
+                $"{replaced.Name} is restored, but the topic that it replaced may have received records, which could "
+                + $"not be recovered: {failure.Message.TrimEnd('.')}. Run `tansu topic undelete {replaced.Name} "
+                + $"--id {id} --as {name}`.",
+                failure);
+        }
+    }
+
+    /// <summary>Measures the other recoverable deletions of a name.</summary>
+    private async Task<Deletion[]> MeasureOthersAsync(DeletedTopic chosen, CancellationToken cancellationToken)
+    {
+        return _catalog.State.History.DeletedTopics.Exists(IsOther)
+            ? await ReadSizesAsync(
+                Array.FindAll(await DeletedTopicsAsync(cancellationToken), IsOther), cancellationToken)
+            : [];
+
+        bool IsOther(DeletedTopic one) => one.DeletedName == chosen.DeletedName && !one.Equals(chosen);
+    }
+
+    private async Task<Deletion[]> ReadSizesAsync(DeletedTopic[] topics, CancellationToken cancellationToken)
+    {
+        var all = Array.ConvertAll(topics, static one => new Deletion(one));
+        using var timeout = new CancellationTokenSource(MaxMeasuringTime, _options.TimeProvider);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, timeout.Token);
+        for (var index = 0; index < all.Length && !deadline.IsCancellationRequested; index++)
+        {
+            try
+            {
+                var topic = await PastTopic.ReadDeletedAsync(_past, topics[index], _shards.Count, deadline.Token);
+                all[index] = new Deletion(topics[index], topic.Offsets, topic.Bytes);
+            }
+            catch (Exception failure) when (failure is RestoreException or StoreException or OperationCanceledException)
+            {
+                // The size stays unknown, and an undelete of this topic reports the cause.
+            }
+        }
+
+        cancellationToken.ThrowIfCancellationRequested();
+        return all;
+    }
 
     /// <summary>
     /// Runs work that holds a past state. Each takes as much memory as a present one, so one runs at a time.

@@ -12,6 +12,14 @@ namespace Tansu.Engine.Restoring;
 internal sealed record PastTopic(
     Topic Topic, CatalogState Catalog, Published<ShardState>[] Shards, long MomentMs, bool IsDeletion)
 {
+    /// <summary>The number of offsets between the starts and the ends of all partitions.</summary>
+    public long Offsets => Partitions.Sum(static one => one.HighWatermark - one.LogStartOffset);
+
+    /// <summary>The stored size of the records.</summary>
+    public long Bytes => Partitions.Sum(PartitionModule.sizeBytes);
+
+    private IEnumerable<Partition> Partitions => Shards.SelectMany(static one => one.State.Partitions.Values);
+
     /// <summary>Reads the topic that had a name at a moment.</summary>
     public static async Task<PastTopic> ReadAsync(
         PastCluster past,

@@ -1,5 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Compaction;
@@ -35,6 +36,9 @@ internal sealed class TopicRestore
 {
     /// <summary>A command has about this many index pages, or 64 times as many chunks and aborted ranges.</summary>
     private const int PagesAtOnce = 64;
+
+    /// <summary>A client may re-create the topic between the check of its name and a write.</summary>
+    private const int NameTries = 3;
 
     private readonly CatalogLog _catalog;
     private readonly ShardSet _present;
@@ -84,8 +88,8 @@ internal sealed class TopicRestore
         Plan = new TopicRestorePlan(
             TopicParts.topicAfter(_steps, topic),
             source.MomentMs,
-            partitions.Values.Sum(static one => one.HighWatermark - one.LogStartOffset),
-            partitions.Values.Sum(PartitionModule.sizeBytes),
+            source.Offsets,
+            source.Bytes,
             _shards.Sum(static one => PastRecords.BytesInEntries(one.State)),
             [.. Positions.Select(static one => one.PositionsOf).Order(StringComparer.Ordinal)],
             [.. _steps.OfType<ReturnStep.Warn>().Select(static step => step.text)]);
@@ -95,6 +99,9 @@ internal sealed class TopicRestore
     public TopicRestorePlan Plan { get; }
 
     public ArchivedPositions Archived { get; }
+
+    /// <summary>The re-created topic without records that the new one replaces; null if the name is free.</summary>
+    public Topic? Replaced { get; private set; }
 
     private IEnumerable<GroupPositions> Positions =>
         _steps.OfType<ReturnStep.GivePositions>().Select(static step => step.positions);
@@ -156,7 +163,7 @@ internal sealed class TopicRestore
 
             var undeleted = _isUndelete ? _source.Id : TopicId.NewTopicId(Guid.Empty);
             var finish = CatalogCommand.NewFinishRestore(Plan.Topic, undeleted, Origins, TableLake ?? "");
-            Require(await submit(finish, _options.StoreTimeout));
+            await ClaimNameAsync(finish, submit);
         }
         catch
         {
@@ -205,7 +212,50 @@ internal sealed class TopicRestore
     {
         var source = $"from {_source.Name} as of {HistoryRules.momentText(Plan.MomentMs)}";
         var command = CatalogCommand.NewBeginRestore(Plan.Topic, source, validateOnly);
-        Require(await _catalog.SubmitAsync(command, _options.StoreTimeout));
+        await ClaimNameAsync(command, _catalog.SubmitAsync);
+    }
+
+    /// <summary>Submits a command that needs the topic's name, which running clients may have taken.</summary>
+    private async Task ClaimNameAsync(CatalogCommand command, Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit)
+    {
+        for (var tries = 1; ; tries++)
+        {
+            Replaced = await FindReplaceableAsync();
+            var reply = await submit(
+                Replaced is null ? command : CatalogCommand.NewReplacingTopic(Replaced.Id, command),
+                _options.StoreTimeout);
+            var refusal = reply is CatalogReply.ChangeJudged { refusal.IsSome: true } judged
+                ? judged.refusal.Value
+                : null;
+            if (tries == NameTries || refusal is not Refusal.TopicAlreadyExists)
+            {
+                Require(reply);
+                return;
+            }
+        }
+    }
+
+    private async Task<Topic?> FindReplaceableAsync()
+    {
+        var name = Plan.Topic.Name;
+        if (!_catalog.State.TopicsByName.TryGetValue(name, out var topic) || !Restoration.isRecreation(_source, topic))
+        {
+            return null;
+        }
+
+        await _catalog.CatchUpWithShardsAsync(_options.StoreTimeout);
+        if (!Restoration.wasWritten(topic.Id, _present.Select(static shard => shard.Current.State)))
+        {
+            return topic;
+        }
+
+        var again = _isUndelete
+            ? $"run `tansu topic undelete {name} --id {KafkaUuid.ToText(_source.Id.Value)}`"
+            : "repeat this restore";
+        throw new RestoreException(
+            $"the topic {name} was re-created, and has received records. Choose another name with --as to keep both. "
+            + $"Or stop its producers, delete it, and {again}; you can then undelete the newer topic under another "
+            + "name.");
     }
 
     /// <summary>Gives a shard its partitions.</summary>

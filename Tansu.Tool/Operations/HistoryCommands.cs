@@ -10,6 +10,9 @@ namespace Tansu.Tool.Operations;
 /// <summary>Runs `tansu cluster set-history`, `topic list --deleted`, `topic undelete` and `topic restore`.</summary>
 internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
 {
+    /// <summary>The names of this many topics fit into one string of a request.</summary>
+    private const int MaxMeasured = 100;
+
     private readonly OperationClient _operations = new(client) { OnStep = Progress(output) };
 
     /// <summary>Runs a task.</summary>
@@ -18,8 +21,10 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
     {
         HistoryTask.SetHistoryLength set => SetLengthAsync(set.lengthMs, set.execute, cancellationToken),
         HistoryTask.ListDeletedTopics list => ListDeletedAsync(list.patterns, cancellationToken),
-        HistoryTask.UndeleteTopic one => RestoreAsync(one.topic, one.newName, null, one.execute, cancellationToken),
-        HistoryTask.RestoreTopic one => RestoreAsync(one.topic, one.newName, one.time, one.execute, cancellationToken),
+        HistoryTask.UndeleteTopic one =>
+            RestoreAsync(one.topic, one.newName, null, one.id, one.execute, cancellationToken),
+        HistoryTask.RestoreTopic one =>
+            RestoreAsync(one.topic, one.newName, one.time, null, one.execute, cancellationToken),
         _ => throw new ArgumentOutOfRangeException(nameof(task)),
     };
 
@@ -63,21 +68,35 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
 
     private async Task ListDeletedAsync(string[] patterns, CancellationToken cancellationToken)
     {
-        var topics = Array.FindAll(
-            await _operations.RunAsync(new ListDeletedTopics(), cancellationToken),
-            topic => patterns.Length == 0 || Array.Exists(patterns, pattern => Fits(pattern, topic.Name)));
-        var table = new TextTable("TOPIC", "PARTITIONS", "ID", "DELETED");
-        Array.ForEach(
-            topics, topic => table.Add(topic.Name, Number(topic.Partitions), topic.Id, Moment(topic.DeletedAtMs)));
+        var topics = await ListAsync(patterns.Length == 0 ? "" : null);
+        if (patterns.Length > 0 && topics.Length > 0)
+        {
+            topics = await ListAsync(string.Join(',', topics.Take(MaxMeasured).Select(static topic => topic.Name)));
+        }
+
+        var table = new TextTable("TOPIC", "PARTITIONS", "ID", "DELETED", "OFFSETS", "SIZE");
+        Array.ForEach(topics, topic => table.Add(
+            topic.Name,
+            Number(topic.Partitions),
+            topic.Id,
+            Moment(topic.DeletedAtMs),
+            topic.Offsets is { } offsets ? Number(offsets) : null,
+            SizeOf(topic.Bytes)));
         output.Table(table);
         output.Document(json => json.WriteReport("topics", topics));
+
+        async Task<DeletedTopicReport[]> ListAsync(string? sizesOf) => Array.FindAll(
+            await _operations.RunAsync(new ListDeletedTopics { SizesOf = sizesOf }, cancellationToken),
+            topic => patterns.Length == 0 || Array.Exists(patterns, pattern => Fits(pattern, topic.Name)));
     }
 
     private async Task RestoreAsync(
-        string source, string name, PastTime? time, bool execute, CancellationToken cancellationToken)
+        string source, string name, PastTime? time, string? id, bool execute, CancellationToken cancellationToken)
     {
-        var momentMs = time?.MomentMs(client.Options.TimeProvider);
-        var topic = await _operations.RunAsync(new RestoreTopic(source, name, momentMs, execute), cancellationToken);
+        ClusterOperation<RestoredTopicReport> operation = id is null
+            ? new RestoreTopic(source, name, time?.MomentMs(client.Options.TimeProvider), execute)
+            : new UndeleteById(source, name, id, execute);
+        var topic = await _operations.RunAsync(operation, cancellationToken);
         output.Line($"{(execute ? "Restored" : "Would restore")} topic {source}"
             + (name == source ? ", " : $" as {name}, ")
             + (time is null ? $"which was deleted at {Moment(topic.MomentMs)}:" : $"as of {Moment(topic.MomentMs)}:"));

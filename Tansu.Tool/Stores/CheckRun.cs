@@ -20,6 +20,7 @@ internal sealed class CheckRun(CheckTarget target, CheckTask task, Confirmation 
 
     public async Task RunAsync(CancellationToken token)
     {
+        await RoleNotice.ReportAsync(target.Place.Url, output.Notice, token);
         if (await target.Stores.FindAsync(token) is { } unlabelled)
         {
             Findings = [unlabelled];

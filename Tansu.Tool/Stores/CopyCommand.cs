@@ -93,6 +93,7 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
             FromDataUrl = task.SourceDataUrl,
             MomentMs = task.CopiedTime is PastTime.TimeAgo { milliseconds: 0 } ? null : task.CopiedTime.MomentMs(clock),
             IsFork = IsFork,
+            IsBackup = task.IsBackup,
             ForkLife = task.ForkKeptMs is { } keptMs ? TimeSpan.FromMilliseconds(keptMs) : null,
             Patience = patience,
             Checker = task.ChecksCopy ? checker : null,

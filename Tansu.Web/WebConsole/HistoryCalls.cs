@@ -20,8 +20,10 @@ internal sealed class HistoryCalls(HttpRequest request, JsonAnswer answer, Local
         RunAsync(new DescribeHistory(), answer.Json.WriteFields, cancellationToken);
 
     /// <summary>Lists the deleted topics that can come back.</summary>
-    public Task ListDeletedAsync(CancellationToken cancellationToken) =>
-        RunAsync(new ListDeletedTopics(), topics => answer.Json.WriteReport("topics", topics), cancellationToken);
+    public Task ListDeletedAsync(CancellationToken cancellationToken) => RunAsync(
+        new ListDeletedTopics { SizesOf = request.Parameter("sizes") == "true" ? "" : null },
+        topics => answer.Json.WriteReport("topics", topics),
+        cancellationToken);
 
     /// <summary>Plans or sets the length of the history.</summary>
     public Task SetLengthAsync(CancellationToken cancellationToken)
@@ -43,7 +45,9 @@ internal sealed class HistoryCalls(HttpRequest request, JsonAnswer answer, Local
         var topic = request.Required("topic");
         var name = request.Parameter("as") ?? topic;
         long? momentMs = request.Parameter("at") is null ? null : TimeOf("at").MomentMs(client.Options.TimeProvider);
-        return RunAsync(new RestoreTopic(topic, name, momentMs, Executes), WriteChange, cancellationToken);
+        return request.Parameter("id") is { } id
+            ? RunAsync(new UndeleteById(topic, name, id, Executes), WriteChange, cancellationToken)
+            : RunAsync(new RestoreTopic(topic, name, momentMs, Executes), WriteChange, cancellationToken);
     }
 
     /// <summary>Plans or commits the offsets that a group had committed just before a time.</summary>

@@ -87,10 +87,11 @@ export function deleted({ once }) {
             Topic: topic => topic.name,
             Id: topic => topic.id,
             '#Partitions': topic => topic.partitions,
+            '#Size': [topic => topic.bytes, bytes],
             '#Deleted': [topic => topic.deletedAtMs, time],
             '#': ({ name, deletedAtMs }) => rowButton('Undelete', name, () => undelete(name, deletedAtMs)),
         }));
-    const [filter, list] = filtered(once, () => work.get('deleted'), draw);
+    const [filter, list] = filtered(once, () => work.get('deleted', { sizes: true }), draw);
     return [title('Deleted topics', filter), work, list];
 }
 

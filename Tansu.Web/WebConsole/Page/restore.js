@@ -30,8 +30,11 @@ function confirmPlan(action, parameters, plan) {
         ...plan.warnings.map(warning => element('p.banner.warning', warning)),
         work,
     ], action, async () => {
-        await work.post('restore', parameters);
-        location.hash = address('records', plan.name);
+        const { warnings } = await work.post('restore', parameters);
+        const unplanned = warnings.filter(warning => !plan.warnings.includes(warning));
+        const show = async () => { location.hash = address('records', plan.name); };
+        if (unplanned.length === 0) show();
+        else agree('Restored', unplanned.map(warning => element('p.banner.warning', warning)), 'Show records', show);
     });
 }
 
@@ -43,7 +46,7 @@ export function restore(topic, timeMs) {
     const work = progress();
     ask(`Restore ${topic}`, [
         note(`Creates a new topic from ${topic} as it was just before ${timeMs ? time(timeMs) : 'a point in time'}. `,
-            'Existing topics are not changed.'),
+            'Existing records are not changed.'),
         !timeMs && field('Time', { name: 'typed', type: 'datetime-local', step: 1, required: true }),
         nameField(`${topic}-restored`),
         work,
@@ -60,9 +63,10 @@ export function undelete(topic, deletedAtMs) {
         nameField(topic),
         work,
     ], 'Show preview', async ({ as }) => {
-        // The broker undeletes only a name's last deletion. Any other is a restore as of just before it.
-        const last = (await work.get('deleted')).topics.find(one => one.name === topic);
-        const parameters = { topic, as, at: last?.deletedAtMs === deletedAtMs ? undefined : deletedAtMs };
+        // A deletion that was undone before is no longer listed, and is restored as of just before it.
+        const { topics } = await work.get('deleted');
+        const id = topics.find(one => one.name === topic && one.deletedAtMs === deletedAtMs)?.id;
+        const parameters = { topic, as, id, at: id ? undefined : deletedAtMs };
         confirmPlan('Undelete', parameters, await work.get('restore', parameters));
     });
 }

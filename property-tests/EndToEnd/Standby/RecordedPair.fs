@@ -79,11 +79,23 @@ let private roles =
     inScene "commands report the role of a store, and a fenced store updates no backup" (fun scene ->
         fill scene bothStores
         expectExit scene 0 "dump --storage-engine s3://test/b" "is a standby of s3://test/a"
-        expectExit scene 0 "restore s3://test/b s3://test/backup --yes" "is a standby of s3://test/a"
+        expectExit scene 0 "backup s3://test/b s3://test/backup --yes" "is a standby of s3://test/a"
         scene.Run "promote s3://test/b --yes" |> ignore
         let broker = scene.Start bothStores
         until "the fence" (fun () -> broker.Process.Log.Contains "predates a failover")
-        expectExit scene 0 "fork list s3://test/a" "was fenced"
+
+        for code, line in
+            [
+                0, "fork list s3://test/a"
+                0, "dump s3://test/a"
+                0, "check s3://test/a"
+                0, "fork s3://test/a s3://test/new --dry-run"
+                1, "standby drill s3://test/a"
+                1, "backup s3://test/a s3://test/new --execute"
+                0, "restore s3://test/a s3://test/new --execute"
+            ] do
+            expectExit scene code line "was fenced by a failover to s3://test/b"
+
         expectExit scene 1 "restore s3://test/a s3://test/backup --yes" "has moved from the source")
 
 let private policies =

@@ -117,7 +117,7 @@ let tests =
 
         for kind, isFork in [ "backup", false; "fork", true ] do
             archived $"is part of a {kind}, without its transactional ids" (fun world _ ->
-                world.Copy("source", "copy", None, isFork) |> ignore
+                Expect.equal (world.Copy("source", "copy", None, isFork)).Groups 1 "the groups in the plan"
                 use copy = new Broker(world, "copy")
                 expectWhole copy
                 Expect.isNull (box (wait (copy.Cluster.Transactions.FindAsync("job").AsTask()))) "the transactional id")

@@ -442,6 +442,7 @@ let tests =
     testList "restoring" [
         Histories.tests
         Returning.tests
+        Recreated.tests
         Backups.tests
         Timelines.tests
         Standbys.tests
