@@ -46,8 +46,8 @@ let tests =
                 StandbyReaders.tests
                 Refills.tests
                 RecordedPair.tests
-                Runbook.tests
             ]
+            Recipes.tests
             DatabaseFailover.tests
             Mirroring.tests
             Operating.tests

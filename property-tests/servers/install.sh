@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|testcontainers|seaweedfs|spark|strace|clang-format|debootstrap|podman|debian-SUITE`.
+#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|curl|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|testcontainers|seaweedfs|spark|strace|clang-format|debootstrap|podman|debian-SUITE`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet into this clone.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
@@ -58,7 +58,7 @@ conda() {
 pyarrow=(pyarrow-core=25 libarrow-dataset libparquet)
 
 case "${1:-}" in
-kcat | openssl | shellcheck | mypy | jq | strace | clang-format) packages "$1" "$1" ;;
+kcat | openssl | shellcheck | mypy | curl | jq | strace | clang-format) packages "$1" "$1" ;;
 # Only unpack the package: installing it would start a server.
 promtool)
     PATH="$PATH:../../artifacts/prometheus/usr/bin" type promtool >/dev/null 2>&1 && exit 0
