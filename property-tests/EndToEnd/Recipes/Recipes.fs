@@ -32,7 +32,7 @@ let private deletedTopic =
         traffic.ExpectFlow "the undelete"
         expectAll traffic.Acknowledged broker "orders"
 
-        // This time the producer writes to the new topic.
+        // The producer now writes to the new topic.
         let before = traffic.Acknowledged
         tell broker "topic delete orders"
         traffic.ExpectFlow "the second deletion"
@@ -93,12 +93,20 @@ let private lostStore =
         traffic.ExpectFlow "the restore"
         expectAll before operator.Broker "orders")
 
-/// The recipes that need an incident, and so have a test of their own. The tests of the image run its container.
+let private firstAcl =
+    withTraffic "a user for Prometheus" "./store --super-users User:ANONYMOUS" "shop" (fun operator traffic ->
+        for line in linesOf "Authentication" do
+            operator.Type $"echo long-enough-secret | {line}" |> ignore
+
+        traffic.ExpectFlow "the first ACL")
+
+/// The recipes that need preparation, and so have a test of their own. The tests of the image run its container.
 let private elsewhere =
     [
         "Recover a deleted topic"
         "Back up a cluster"
         "Restore from a backup"
+        "Authentication"
         "Access token"
     ]
     @ Runbook.headings
@@ -125,7 +133,6 @@ let private adapt (operator: Operator) (line: string) =
         @"(?<=fork release \S+ )\S+", lazy (release ())
         @"(?<=connections close )\S+", lazy (first "connections.0.id" "connections rdkafka")
         "--duration 30s", lazy "--duration 1s"
-        "^tansu user create", lazy "echo long-enough-secret | tansu user create"
         @"(?<=verify-store )\S+ --cluster", lazy "s3://bucket/prod --rounds 3"
     ]
     |> List.fold (fun line (pattern, text) -> Regex.Replace(line, pattern, MatchEvaluator(fun _ -> text.Value))) line
@@ -160,4 +167,4 @@ let private routine =
         until "the member has skipped nothing" (fun () -> Set.isSubset (all - early) traffic.Consumed))
 
 let tests =
-    testList "recipes" [ deletedTopic; pointInTime; lostStore; routine; Runbook.tests ]
+    testList "recipes" [ deletedTopic; pointInTime; lostStore; firstAcl; routine; Runbook.tests ]
