@@ -130,12 +130,13 @@ type Traffic(bootstrap: string, topic: string, group: string) =
             consumer.Dispose()
             stop.Dispose()
 
-/// The numbers that a `Traffic` has stored in a topic with one partition.
+/// The numbers that a `Traffic` has stored in a topic. librdkafka reports no end of a partition that keeps growing.
 let numbersIn (broker: FlaggedBroker) (topic: string) =
-    set [
-        for record in Clients.readAll broker.Process.Bootstrap topic 0 ->
-            int (Text.Encoding.UTF8.GetString record.Message.Value)
-    ]
+    let arguments = [ "cat"; "consume"; topic; "-b"; broker.Process.Bootstrap ]
+    use scratch = new Scratch()
+    let ended = (run scratch.Path [] arguments).Result
+    Expect.equal ended.exitCode 0 ended.error
+    Regex.Matches(ended.output, @"\d+") |> Seq.map (_.Value >> int) |> set
 
 type Operator(scene: Scene) =
     let address = $"127.0.0.1:{Machine.freePort ()}"
