@@ -9,7 +9,7 @@ internal sealed class S3Snapshots(S3Client client, S3Keys keys, S3Hints hints, S
     {
         var bytes = S3Frame.Make(S3Kind.Snapshot, number, content, ReadOnlySequence<byte>.Empty);
         hints.UnverifiedSnapshot = number;
-        await client.PutAsync(keys.Snapshot(number), new ReadOnlySequence<byte>(bytes), cancellationToken).ConfigureAwait(false);
+        await WriteAsync(keys.Snapshot(number), bytes, cancellationToken).ConfigureAwait(false);
 
         // The response may have revealed that the machine's clocks were frozen.
         await continuity.VerifyAsync(cancellationToken).ConfigureAwait(false);
@@ -60,6 +60,27 @@ internal sealed class S3Snapshots(S3Client client, S3Keys keys, S3Hints hints, S
         }
 
         return null;
+    }
+
+    /// <summary>
+    /// Writes conditionally. After a restore of the bucket, the key may belong to a snapshot of the new history, which
+    /// a broker that was frozen meanwhile must not replace.
+    /// </summary>
+    private async Task WriteAsync(string key, byte[] bytes, CancellationToken cancellationToken)
+    {
+        var put = await client.CreateAsync(key, bytes, cancellationToken).ConfigureAwait(false);
+        if (put.Fault is S3Fault.ConditionFailed or S3Fault.AskAgain)
+        {
+            var existing = await client.GetAsync(key, 1, cancellationToken).ConfigureAwait(false);
+            await continuity.VerifyNowAsync(cancellationToken).ConfigureAwait(false);
+            put = await client.ReplaceAsync(key, existing?.ETag, bytes, cancellationToken).ConfigureAwait(false);
+        }
+
+        cancellationToken.ThrowIfCancellationRequested();
+        if (!put.IsDone)
+        {
+            throw S3Errors.Unavailable($"Writing {key}", client.Settings, put.Error!);
+        }
     }
 
     private async Task<Snapshot?> ReadAsync(long number, CancellationToken cancellationToken)

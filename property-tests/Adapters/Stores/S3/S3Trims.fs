@@ -157,6 +157,35 @@ let private rolledBack = [
                 Expect.equal [ for found in listing -> found.Name ] (List.map keyOf remaining) "entries"
             })
 
+    for name, isLostFirst in [ "does not replace", false; "is replaced by", true ] do
+        testCaseTask $"a frozen broker's snapshot of a lost history {name} that of the new one" (fun () ->
+            task {
+                use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+                let options = StoreOptions(TimeProvider = TwoClocks(), EndsAtFailover = true)
+                let opening = { at "test/blobs/x" with options = options }
+                use! frozenStore = openFrom (mock.Endpoint 0) opening
+                let! frozen = frozenStore.OpenLogAsync("shard-0", none)
+                do! appendRange frozen 1L 5L
+
+                use! outer = openFrom (mock.Endpoint 0) (at "test")
+                do! outer.Blobs.DeleteAsync([| $"x/shard-0/entries/{5:D20}" |], none)
+                use! store = openFrom (mock.Endpoint 0) opening
+                let! log = store.OpenLogAsync("shard-0", none)
+                let! outcome = tryAppend log 5L [| 99uy |] [||]
+                Expect.equal outcome AppendOutcome.Appended "the new history"
+
+                let saveLost () =
+                    frozen.SaveSnapshotAsync(5L, sequence "lost"B, none).AsTask()
+
+                if isLostFirst then
+                    do! saveLost ()
+
+                do! log.SaveSnapshotAsync(5L, sequence "new"B, none)
+                do! failsWith<StoreRolledBackException> "the late snapshot" saveLost
+                let! loaded = log.LoadSnapshotAsync(Int64.MaxValue, none)
+                Expect.equal (loaded.Content.ToArray()) "new"B "the snapshot"
+            })
+
     for name, lastEntry in [ "shorter", 3L; "equally long", 5L ] do
         testCaseTask $"a broker that has seen only a snapshot does not append to a history that is {name}" (fun () ->
             task {
