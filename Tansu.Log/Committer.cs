@@ -131,8 +131,14 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
             return false;
         }
 
-        parked.Park(round, fold.Current.State);
-        return round.Commands.Count > 0;
+        if (parked.TryPark(round, fold.Current.State))
+        {
+            return round.Commands.Count > 0;
+        }
+
+        round.HasReadEnd = true;
+        await fold.CatchUpAsync(stopping);
+        return await AdmitAsync(round);
     }
 
     /// <summary>Uploads the large payload of an entry that lost a race, so that the next try is quick.</summary>

@@ -43,7 +43,8 @@ internal sealed class ParkedCommands<TState, TCommand, TEvent, TReply>(ReplicaOp
     /// Parks the commands of a round whose stored state is being read, those in the same data object, and those that
     /// must not overtake them. Refuses commands whose state is unreadable.
     /// </summary>
-    public void Park(Round<TState, TCommand, TEvent, TReply> round, TState state)
+    /// <returns>False if the log's end must be read first: an old state may refer to deleted objects.</returns>
+    public bool TryPark(Round<TState, TCommand, TEvent, TReply> round, TState state)
     {
         HashSet<PendingCommand<TCommand, TReply>>? reading = null;
         foreach (var pending in round.Commands)
@@ -55,7 +56,11 @@ internal sealed class ParkedCommands<TState, TCommand, TEvent, TReply>(ReplicaOp
             }
             else if (events?.Exception?.InnerException is StoreUnavailableException unreadable)
             {
-                // The round still reads to the log's end, so a retry does not use deleted objects of an old state.
+                if (unreadable.InnerException is MissingException && !round.HasReadEnd)
+                {
+                    return false;
+                }
+
                 pending.Refuse(unreadable);
             }
         }
@@ -73,6 +78,8 @@ internal sealed class ParkedCommands<TState, TCommand, TEvent, TReply>(ReplicaOp
         {
             Postpone(round, rest);
         }
+
+        return true;
     }
 
     /// <summary>Returns the commands to park. Repeats, since a data object parks earlier commands too.</summary>

@@ -63,6 +63,35 @@ let tests =
                 Expect.equal offset 1L "another partition"
             })
 
+        testCaseTask "is not rejected because an old state refers to a deleted object" (fun () ->
+            task {
+                let space = MemorySpace()
+                let! idle = openMember space
+                use _ = idle.replica
+                let! busy = openMember space
+                use _ = busy.replica
+                let! _ = append busy (partition 0) 1
+                let stale = idle.replica.Current.State
+
+                let deleted =
+                    StoreUnavailableException("unreadable", BlobMissingException("run", "deleted"))
+
+                idle.replica.LoadWith
+                    {
+                        new IStateLoader<ShardState, ShardCommand, ShardEvent> with
+                            member _.Evicts _ = false
+
+                            member _.Load(state, command, earlier) =
+                                if obj.ReferenceEquals(state, stale) then
+                                    (loader (Task.FromException<ShardEvent[]> deleted)).Load(state, command, earlier)
+                                else
+                                    null
+                    }
+
+                let! offset = append idle (partition 0) 1
+                Expect.equal offset 1L "decided on the newest state"
+            })
+
         parkedTest "fails when the replica closes" (fun one _ ->
             task {
                 let parked = append one (partition 0) 1
