@@ -3,9 +3,9 @@ using System.Numerics;
 using System.Runtime.InteropServices;
 using Tansu.Adapters.Threads;
 
-namespace Tansu.Broker.Network;
+namespace Tansu.Adapters.Memory;
 
-/// <summary>A pool for the arrays of requests. May be used from any thread.</summary>
+/// <summary>A pool for the arrays of requests and of fetched records. May be used from any thread.</summary>
 /// <remarks>
 /// <para>The shared pool of .NET keeps 32 arrays of a length for each processor, and rounds lengths up to a power of
 /// two. A batch of 16 KiB with its header then takes 32 KiB. With a thousand requests waiting for a slow disk most
@@ -24,7 +24,7 @@ public sealed class RequestArrays(long maxUnusedBytes)
     private const int MaxSharedBytes = 4 * 1024;
 
     /// <summary>Longer arrays are held by weak references. 64 KiB.</summary>
-    private const int MaxSmallBytes = FrameBuffer.FirstBytes;
+    private const int MaxSmallBytes = 64 * 1024;
 
     private readonly Lock _lock = new();
 
