@@ -190,7 +190,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
         return listened;
     }
 
-    /// <summary>The memory that reading will take. A chunk is always read as a whole.</summary>
+    /// <summary>The memory that reading will take, if each chunk has to be read as a whole.</summary>
     public long BytesToHold()
     {
         (_partitionsWithRecords, _isBehind) = (0, false);

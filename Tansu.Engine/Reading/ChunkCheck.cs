@@ -23,24 +23,36 @@ internal static class ChunkCheck
                 return $"no complete batch begins at byte {chunk.Position + position}";
             }
 
-            if (!header.IsIntact(rest[..header.TotalLength]))
+            if (PrepareBatch(chunk, header, rest, position, ref next, leaderEpoch) is { } finding)
             {
-                return $"the batch at byte {chunk.Position + position} does not match its CRC";
+                return finding;
             }
 
-            // Only segments store base offsets. Their chunks may have gaps inside, but none at their ends.
-            var baseOffset = chunk.Source.IsSegment ? header.BaseOffset : next;
-            if (baseOffset < next || baseOffset > chunk.LastOffset || (position == 0 && baseOffset != next))
-            {
-                return $"the batch at byte {chunk.Position + position} has the base offset {baseOffset}";
-            }
-
-            BatchOffsets.PlaceOne(rest, baseOffset, chunk.MaxTimestampMs, leaderEpoch);
-            next = baseOffset + header.LastOffsetDelta + 1;
             position += header.TotalLength;
         }
 
         return next == chunk.LastOffset + 1 ? null : $"the batches end at offset {next - 1}";
+    }
+
+    /// <summary>Does the same for the batch at a position in a chunk, and advances the expected offset.</summary>
+    public static string? PrepareBatch(
+        Chunk chunk, in RecordBatchHeader header, Span<byte> bytes, int position, ref long next, int leaderEpoch)
+    {
+        if (!header.IsIntact(bytes[..header.TotalLength]))
+        {
+            return $"the batch at byte {chunk.Position + position} does not match its CRC";
+        }
+
+        // Only segments store base offsets. Their chunks may have gaps inside, but none at their ends.
+        var baseOffset = chunk.Source.IsSegment ? header.BaseOffset : next;
+        if (baseOffset < next || baseOffset > chunk.LastOffset || (position == 0 && baseOffset != next))
+        {
+            return $"the batch at byte {chunk.Position + position} has the base offset {baseOffset}";
+        }
+
+        BatchOffsets.PlaceOne(bytes, baseOffset, chunk.MaxTimestampMs, leaderEpoch);
+        next = baseOffset + header.LastOffsetDelta + 1;
+        return null;
     }
 
     /// <summary>

@@ -69,6 +69,9 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
     /// <summary>Holds the records of consumers that are behind, which would push newer ones out of here.</summary>
     public ReadAheadBuffer Ahead { get; init; } = new(0, TimeProvider.System);
 
+    /// <summary>The positions of lagging consumers in chunks that are not cached.</summary>
+    internal ChunkCursors Cursors { get; } = new();
+
     private long MaxBlocks => Math.Max(Regions * LeastBlocksPerRegion, capacityBytes / LeastBlockBytes);
 
     private int BlocksPerRegion => Math.Max(LeastBlocksPerRegion, _regionBytes / LeastBlockBytes);

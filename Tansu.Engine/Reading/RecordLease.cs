@@ -1,3 +1,5 @@
+using Tansu.Adapters.Memory;
+
 namespace Tansu.Engine.Reading;
 
 /// <summary>
@@ -9,6 +11,7 @@ public sealed class RecordLease : IDisposable
     private readonly Lock _lock = new();
     private List<RecordCache.Region>? _regions;
     private HashSet<AheadRange>? _ranges;
+    private List<byte[]>? _arrays;
     private RecordCache? _cache;
     private bool _isDisposed;
 
@@ -17,6 +20,9 @@ public sealed class RecordLease : IDisposable
 
     /// <summary>Ends the owner's waits for read-ahead. Its reads then return the records that have arrived.</summary>
     public CancellationToken Deadline { get; set; }
+
+    /// <summary>The pool for records that only one lease reads. It keeps no memory from the collector.</summary>
+    internal static RequestArrays Arrays { get; } = new(maxUnusedBytes: 0);
 
     /// <summary>Ends the lease. A second call does nothing.</summary>
     public void Dispose()
@@ -28,6 +34,8 @@ public sealed class RecordLease : IDisposable
             _isDisposed = true;
             (regions, ranges) = (_regions, _ranges);
             (_regions, _ranges) = (null, null);
+            _arrays?.ForEach(Arrays.Return);
+            _arrays = null;
         }
 
         if (regions is not null)
@@ -40,6 +48,18 @@ public sealed class RecordLease : IDisposable
             foreach (var range in ranges)
             {
                 range.Buffer.Release(range);
+            }
+        }
+    }
+
+    /// <summary>Adds an array of <see cref="Arrays"/>, which returns there at the end of the lease.</summary>
+    internal void Take(byte[]? array)
+    {
+        lock (_lock)
+        {
+            if (array is not null && !_isDisposed)
+            {
+                (_arrays ??= []).Add(array);
             }
         }
     }

@@ -22,6 +22,9 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// <summary>The most chunks that one read requests from the store at a time.</summary>
     private const int MaxParallelLoads = 64;
 
+    /// <summary>A smaller part of a chunk is not worth a request to a remote store.</summary>
+    private const int MinRemoteSliceBytes = 256 * 1024;
+
     /// <summary>Running loads. Readers of the same chunk share a load.</summary>
     private readonly Dictionary<CacheKey, Loading> _loading = [];
 
@@ -51,6 +54,21 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// <summary>Whether the record cache has a chunk. Counts neither a hit nor a miss.</summary>
     internal bool IsCached(Chunk chunk) =>
         cache.Has(Key(chunk, CacheKey.Whole)) || cache.Has(Key(chunk, chunk.Position));
+
+    /// <summary>The batch from which a read at an offset begins; null if it needs the whole chunk.</summary>
+    internal ChunkCursor? CursorAt(Chunk chunk, long offset) => chunk.Length < ChunkSlice.MinChunkBytes
+        ? null
+        : cache.Cursors.Find(Key(chunk, chunk.Position), Math.Max(offset, chunk.BaseOffset))
+            ?? (offset <= chunk.BaseOffset ? ChunkCursor.Start : null);
+
+    /// <summary>Notes where a chunk continues with an offset.</summary>
+    internal void NoteCursor(Chunk chunk, long offset, ChunkCursor cursor)
+    {
+        if (chunk.Length >= ChunkSlice.MinChunkBytes)
+        {
+            cache.Cursors.Add(Key(chunk, chunk.Position), offset, cursor);
+        }
+    }
 
     /// <summary>Tells the zone's reads of a committed entry.</summary>
     internal void Note(long entryNumber, IReadOnlyList<ShardEvent> events) => Zone?.Note(shard, entryNumber, events);
@@ -159,7 +177,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
                 {
                     cancellationToken.ThrowIfCancellationRequested();
                     bytes = Cached(chunk, lease);
-                    loads = bytes.IsEmpty ? Load(chunks, index, endOffset, limits.MaxBytes - total, limits, lease) : null;
+                    loads = bytes.IsEmpty ? Load(chunks, index, offset, endOffset, total, limits, lease) : null;
                 }
 
                 if (loads is not null)
@@ -192,8 +210,13 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
 
                 slices[count++] = slice;
                 total += slice.Length;
-                if (slice.Length < bytes.Length && !EndsTogether(slice, bytes))
+                if (slice.Length < chunk.Length && OffsetAfter(slice) is var next && next <= chunk.LastOffset)
                 {
+                    if (bytes.Length == chunk.Length && bytes.Span.Overlaps(slice.Span, out var position))
+                    {
+                        NoteCursor(chunk, next, new(position + slice.Length, BatchBytes: 0));
+                    }
+
                     break;
                 }
 
@@ -261,8 +284,16 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         return new KeptRecords(cache, key, block, lease);
     }
 
-    private static bool EndsTogether(ReadOnlyMemory<byte> slice, ReadOnlyMemory<byte> bytes) =>
-        slice.Span[^1..] == bytes.Span[^1..];
+    private static long OffsetAfter(ReadOnlyMemory<byte> batches)
+    {
+        var next = 0L;
+        foreach (var batch in new RecordBatches(batches))
+        {
+            next = batch.Header.LastOffset + 1;
+        }
+
+        return next;
+    }
 
     /// <summary>Cuts batches out of a chunk: from the one that contains the offset on, as many as fit.</summary>
     private static ReadOnlyMemory<byte> Cut(
@@ -331,6 +362,15 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     internal ValueTask<bool> TryReadInZoneAsync(Chunk chunk, Memory<byte> bytes) =>
         Zone?.TryReadAsync(Key(chunk, CacheKey.Whole), chunk.Position, bytes) ?? ValueTask.FromResult(false);
 
+    /// <summary>Reads unchecked bytes from a position in a chunk, from the zone's brokers or the store.</summary>
+    internal async ValueTask ReadPartAsync(Chunk chunk, int position, Memory<byte> bytes)
+    {
+        if (Zone is null || !await Zone.TryReadAsync(Key(chunk, CacheKey.Whole), chunk.Position + position, bytes))
+        {
+            await ReadSourceAsync(chunk, chunk.Position + position, bytes);
+        }
+    }
+
     /// <summary>Reads bytes of a chunk's entry, unchecked.</summary>
     /// <exception cref="StoreRefusedException">The entry is damaged.</exception>
     internal async ValueTask ReadPayloadAsync(
@@ -393,43 +433,61 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// <summary>Requests the chunks that a read needs.</summary>
     /// <param name="chunks">All chunks.</param>
     /// <param name="first">Index of the first needed chunk.</param>
+    /// <param name="offset">The first offset of the whole read.</param>
     /// <param name="endOffset">Chunks that begin at this offset or later are not needed.</param>
-    /// <param name="wantedBytes">The number of bytes that this read still needs.</param>
+    /// <param name="total">The number of bytes that this read has so far.</param>
     /// <param name="limits">The limits of the whole read.</param>
     /// <param name="lease">The lease of this read.</param>
-    /// <returns>The loads, in order from the first chunk.</returns>
+    /// <returns>The loads, in order from the first chunk. The first and the last may have only some batches.</returns>
     private Queue<Task<ReadOnlyMemory<byte>>> Load(
-        ChunkList chunks, int first, long endOffset, int wantedBytes, ReadLimits limits, RecordLease lease)
+        ChunkList chunks, int first, long offset, long endOffset, long total, ReadLimits limits, RecordLease lease)
     {
         var loads = new Queue<Task<ReadOnlyMemory<byte>>>();
         var end = Math.Min(chunks.Count, first + MaxParallelLoads);
         for (var index = first;
-            index == first || (index < end && wantedBytes > 0 && chunks[index].BaseOffset < endOffset);
+            index == first || (index < end && total < limits.MaxBytes && chunks[index].BaseOffset < endOffset);
             index++)
         {
-            wantedBytes -= chunks[index].Length;
-            loads.Enqueue(Request(chunks[index], limits, lease));
+            var chunk = chunks[index];
+            var cursor = limits.IsBehind ? CursorAt(chunk, offset) : null;
+            loads.Enqueue(FromMemory(chunk, lease) ?? FromStore(chunk, cursor, offset, (int)total, limits, lease));
+            total += chunk.Length - (cursor?.Position ?? 0);
         }
 
         return loads;
     }
 
-    private Task<ReadOnlyMemory<byte>> Request(Chunk chunk, ReadLimits limits, RecordLease lease)
+    private Task<ReadOnlyMemory<byte>>? FromMemory(Chunk chunk, RecordLease lease)
     {
         if (Cached(chunk, lease) is { IsEmpty: false } cached)
         {
             return Task.FromResult(cached);
         }
 
-        if (Ahead.Find(Key(chunk, chunk.Position), chunk.Length, lease) is { } ahead)
+        return Ahead.Find(Key(chunk, chunk.Position), chunk.Length, lease) is { } ahead
+            ? TakeAsync(ahead.WaitAsync(lease.Deadline), chunk)
+            : null;
+    }
+
+    private Task<ReadOnlyMemory<byte>> FromStore(
+        Chunk chunk, ChunkCursor? cursor, long offset, int total, ReadLimits limits, RecordLease lease)
+    {
+        var (isRemote, leftBytes) = (readAheadBytes > 0, Math.Max(0, limits.MaxBytes - total));
+        if (cursor is not null && (!isRemote || limits.MaxBytes >= MinRemoteSliceBytes))
         {
-            return TakeAsync(ahead.WaitAsync(lease.Deadline), chunk);
+            // A remote read that has records already takes only the header of a chunk that does not fit.
+            leftBytes = isRemote && total > 0 && leftBytes < chunk.Length ? 0 : leftBytes;
+            return ReadSliceAsync(new ChunkSlice(this, chunk, cursor, Math.Max(offset, chunk.BaseOffset)));
         }
 
         // Old records must not push new ones out of the cache. But a chunk that lasts for many fetches goes there.
-        return limits.IsBehind && readAheadBytes > 0 && chunk.Length <= 2L * limits.MaxBytes
+        return limits.IsBehind && isRemote && chunk.Length <= 2L * limits.MaxBytes
             ? ReadPastCacheAsync(chunk)
             : LoadAsync(chunk, lease);
+
+        async Task<ReadOnlyMemory<byte>> ReadSliceAsync(ChunkSlice slice) =>
+            await slice.ReadAsync(leftBytes, limits.AtLeastOneBatch && total == 0, lease)
+            ?? await ReadPastCacheAsync(chunk);
     }
 
     /// <summary>Waits for a chunk that is read ahead. If it is damaged or missing, another read says why.</summary>

@@ -165,7 +165,10 @@ public sealed class ReadAheadPlan
         var neededBytes = Math.Min(position.MaxBytes, _responseBytesLeft);
         foreach (var chunk in chunks)
         {
-            if (!_buffer.Want(reader.Key(chunk, chunk.Position), _timestamp) && !reader.IsCached(chunk))
+            // The fetch itself reads the rest of a chunk that the consumer has begun.
+            if (!_buffer.Want(reader.Key(chunk, chunk.Position), _timestamp)
+                && !reader.IsCached(chunk)
+                && reader.CursorAt(chunk, position.Offset) is not { Position: > 0 })
             {
                 // A consumer reads its partitions in turns.
                 var turn = ((distance / position.MaxBytes) << 32) + _partitions;
