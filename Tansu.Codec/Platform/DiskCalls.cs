@@ -126,6 +126,9 @@ public static class DiskCalls
         }
     }
 
+    /// <summary>Creates a hard link. False if that fails, or if this system cannot count a file's names.</summary>
+    public static bool TryLink(string path, string newPath) => CanCountNames && Libc.Link(path, newPath) == 0;
+
     /// <summary>Reads the bytes that the kernel has in memory, without waiting for the disk.</summary>
     /// <returns>
     /// The number of bytes, or 0 at the end of the file. Negative if the read needs the disk, or the system cannot

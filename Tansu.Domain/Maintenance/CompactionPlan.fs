@@ -71,6 +71,7 @@ type Cleaning = {
 }
 
 /// Sizes that guide a compactor. `Default` suits stores that charge for requests; tests use smaller sizes.
+[<NoComparison>]
 type CompactionLimits = {
     /// A chunk of this size or more is worth a request of its own, so it is not merged, in bytes.
     LargeChunkBytes: int
@@ -88,6 +89,8 @@ type CompactionLimits = {
     UnpagedChunks: int
     /// The most chunks that one index page lists.
     PageChunks: int
+    /// Whether a data object is a linked log file (`LinkPlan`), whose chunks are not merged whatever their size.
+    IsLinked: Predicate<string>
 } with
 
     /// The sizes that brokers use.
@@ -98,6 +101,7 @@ type CompactionLimits = {
         PagedAtChunks = 96
         UnpagedChunks = 48
         PageChunks = 256
+        IsLinked = Predicate(fun _ -> false)
     }
 
     /// The same sizes for a broker that is short of memory: it rewrites more, so that fewer chunks stay in the state.
@@ -106,6 +110,9 @@ type CompactionLimits = {
 
     /// The same sizes for merging small chunks in a pass that is short of time. Most bytes then move only once.
     member this.Busy = { this with LargeChunkBytes = min this.LargeChunkBytes 32768 }
+
+    /// The same sizes for a store with linked log files.
+    member this.WithLinked(isLinked: Predicate<string>) = { this with IsLinked = isLinked }
 
 /// Reads a topic's configuration.
 [<RequireQualifiedAccess>]
@@ -154,7 +161,7 @@ module CompactionPlan =
     let isFresh (limits: CompactionLimits) (chunk: Chunk) =
         match chunk.Source with
         | InlineEntry _ -> true
-        | DataObject _ -> chunk.Length < limits.LargeChunkBytes
+        | DataObject name -> chunk.Length < limits.LargeChunkBytes && not (limits.IsLinked.Invoke name)
         | Segment _ -> false
 
     /// The log start offset after `retention.ms` and `retention.bytes` are applied, never below the present one.
@@ -231,7 +238,7 @@ module CompactionPlan =
         ranges.ToArray()
 
     /// All chunks that the state has of a partition.
-    let private whole (key: TopicPartition) (partition: Partition) = {
+    let internal whole (key: TopicPartition) (partition: Partition) = {
         Partition = key
         List = partition.Chunks
         First = 0
@@ -240,7 +247,7 @@ module CompactionPlan =
 
     /// Splits a range into runs of neighbouring chunks with the same `number`, and passes each run to `take` with its
     /// number. Chunks with a negative number are left out.
-    let private runsBy (number: Chunk -> int) (range: ChunkRange) (take: int -> ChunkRange -> unit) =
+    let internal runsBy (number: Chunk -> int) (range: ChunkRange) (take: int -> ChunkRange -> unit) =
         let mutable first = range.First
         let mutable current = -1
         let past = range.First + range.Count
@@ -261,7 +268,7 @@ module CompactionPlan =
 
     /// Data objects with records of several topics. If one topic's records stayed there, the deleted records of the
     /// others would stay as well.
-    let private mixed (state: ShardState) =
+    let private mixed (limits: CompactionLimits) (state: ShardState) =
         let topicOf = Dictionary<string, TopicId>()
         let mixed = HashSet<string>()
 
@@ -271,7 +278,7 @@ module CompactionPlan =
                 | DataObject name ->
                     match topicOf.TryGetValue name with
                     | true, topicId ->
-                        if topicId.Value <> key.TopicId.Value then
+                        if topicId.Value <> key.TopicId.Value && not (limits.IsLinked.Invoke name) then
                             mixed.Add name |> ignore
                     | _ -> topicOf.Add(name, key.TopicId)
                 | InlineEntry _
@@ -346,7 +353,7 @@ module CompactionPlan =
     let hasFreshJobs (limits: CompactionLimits) (state: ShardState) =
         state.Partitions
         |> Seq.exists (fun (KeyValue(_, partition)) -> Seq.exists (isFresh limits) partition.Chunks)
-        || (mixed state).Count > 0
+        || (mixed limits state).Count > 0
 
     /// The number of fresh chunks.
     let freshCount (limits: CompactionLimits) (state: ShardState) =
@@ -458,7 +465,7 @@ module CompactionPlan =
     let freshJobs (limits: CompactionLimits) (budgetBytes: int64) (state: ShardState) : ChunkRange[][] =
         // First count the fresh bytes of each source.
         let numbers = SourceNumbers()
-        let mixed = mixed state
+        let mixed = mixed limits state
 
         let isFresh (chunk: Chunk) =
             isFresh limits chunk
@@ -553,7 +560,7 @@ module CompactionPlan =
 
         if partition.Chunks.Count >= limits.MergeWidth then
             runs
-                (fun chunk -> not (isFresh limits chunk) && chunk.Length < limits.LargeChunkBytes)
+                (fun chunk -> chunk.Source.IsSegment && chunk.Length < limits.LargeChunkBytes)
                 (whole key partition)
                 small
 

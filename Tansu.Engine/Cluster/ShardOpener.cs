@@ -121,6 +121,9 @@ internal sealed class ShardOpener(
             MergeMemory = _mergeMemory,
             Disk = options.Disk,
 
+            // A data store or a standby needs a copy anyway, and copying holds a whole object in memory.
+            LinksFiles = store.Data is null && options.Stores is null,
+
             // Records that stayed in the first of two stores would count against its backlog.
             NoGainWithin = store.Data is null ? options.PassInterval : TimeSpan.Zero,
             BusyAfter = PassTurn.BusyAfter / shardCount,

@@ -23,6 +23,7 @@ public sealed class Compactor
     private readonly CommitTally _tally;
     private readonly Retention _retention;
     private readonly Merger _merger;
+    private readonly FileLinker? _linker;
     private readonly KeyCompaction _keys;
     private readonly Shelves _shelves;
     private readonly LogTrimmer _trimmer;
@@ -49,6 +50,12 @@ public sealed class Compactor
         CompactorOptions options,
         Func<IReadOnlyList<IMergeHelper>>? helpers = null)
     {
+        if (log.Files is { } files)
+        {
+            _linker = new FileLinker(files);
+            options = options with { Limits = options.Limits.WithLinked(_linker.IsLinked) };
+        }
+
         Span<byte> writer = stackalloc byte[16];
         options.Random.NextBytes(writer);
         var claim = new CompactionClaim(replica, BitConverter.ToInt64(writer), options);
@@ -211,6 +218,11 @@ public sealed class Compactor
         using var scope = new CompactionScope(_shard, _options, BetweenPartitions, onCounted, cancellationToken);
         try
         {
+            if (_linker is not null)
+            {
+                await _linker.RecognizeAsync(scope);
+            }
+
             await work(scope);
         }
         catch (MissingException)
@@ -253,7 +265,10 @@ public sealed class Compactor
 
         scope.Count(new CompactionCounts { Passes = 1 });
         await _retention.ExpireAsync(scope, cleanup);
-        if (!await _merger.MoveFreshAsync(scope, scope.LastingState))
+        var keptFrom = _linker is null ? null : await _linker.LinkAsync(scope, cleanup);
+        ShardState Mergeable() =>
+            keptFrom is { } entry ? LinkPlan.before(entry, scope.LastingState()) : scope.LastingState();
+        if (!await _merger.MoveFreshAsync(scope, Mergeable))
         {
             return;
         }

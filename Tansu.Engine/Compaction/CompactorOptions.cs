@@ -26,6 +26,9 @@ public sealed record CompactorOptions
     /// <summary>The room on the disk of a directory; null for other stores.</summary>
     public DiskRoom? Disk { get; init; }
 
+    /// <summary>Whether a directory's sealed log files may become data objects.</summary>
+    public bool LinksFiles { get; init; }
+
     /// <summary>Size limits of chunks and index pages.</summary>
     public CompactionLimits Limits { get; init; } = CompactionLimits.Default;
 

@@ -252,6 +252,7 @@ let private small = {
     PagedAtChunks = 4
     UnpagedChunks = 2
     PageChunks = 3
+    IsLinked = CompactionLimits.Default.IsLinked
 }
 
 let private inState (partition: Partition) = {

@@ -68,6 +68,7 @@ let private drawLimits (random: Random) =
         PagedAtChunks = unpaged + random.Next(1, 4)
         UnpagedChunks = unpaged
         PageChunks = random.Next(1, (if large = 1 then 3 else 8))
+        IsLinked = CompactionLimits.Default.IsLinked
     }
 
 /// Draws the settings of a run with these features, brokers and shards.

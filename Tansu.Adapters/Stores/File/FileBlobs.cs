@@ -54,10 +54,10 @@ internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobSt
         {
             using var handle = SharedFiles.OpenToRead(path);
 
-            // Check the length after the read: a deleted file is cut piece by piece, and with large pages its cut end
-            // may read as zeros.
+            // Check the name after the read. A deleted file is truncated gradually, and may then read as zeros. A
+            // linked log file may even have been recycled.
             if (!await DurableFile.FillAsync(context.Readers, handle, destination, position, cancellationToken).ConfigureAwait(false)
-                || position > RandomAccess.GetLength(handle) - destination.Length)
+                || position > new FileInfo(path).Length - destination.Length)
             {
                 throw new BlobMissingException(name, $"Object {path} is too short for the requested range.");
             }

@@ -28,6 +28,8 @@ internal sealed class FileEventLog(
 
     public Exception? AppendError => writer.WriteError is { } error ? FileErrors.Translate(_appending, error) : null;
 
+    public ILogFiles? Files { get; } = new LinkedLogFiles(context, files);
+
     /// <summary>Whether the log has closed its files. Only then may they be opened again.</summary>
     public bool IsClosed { get; private set; }
 

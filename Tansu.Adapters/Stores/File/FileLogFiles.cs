@@ -32,6 +32,18 @@ internal sealed class FileLogFiles(FileStoreContext context, string name, string
     /// <summary>The number of the first entry that has not been trimmed.</summary>
     public long FirstNumber => Volatile.Read(ref _files)[0].FirstNumber;
 
+    /// <summary>Lists the first entry of each file.</summary>
+    public long[] ListFirstNumbers() => Array.ConvertAll(Volatile.Read(ref _files), static file => file.FirstNumber);
+
+    /// <summary>Gives a sealed file a second name, unless trimming has taken the file.</summary>
+    public bool TryLink(long firstNumber, string path)
+    {
+        lock (_trimGate)
+        {
+            return firstNumber >= FirstNumber && DiskCalls.TryLink(new LogFile(directory, firstNumber).Path, path);
+        }
+    }
+
     public void Add(LogFile file)
     {
         lock (_gate)

@@ -25,7 +25,7 @@ public sealed class FileStore : IStore, IResettableStore
         _lock = directoryLock;
         context.Owner = directoryLock?.Owner;
         Lost = context.Owner?.Lost ?? new TaskCompletionSource().Task;
-        Blobs = new FileBlobs(context, Path.Combine(context.Directory, "objects"));
+        Blobs = new FileBlobs(context, context.ObjectDirectory);
         Marks = new FileBlobs(context, context.Directory) { HasMarks = true };
         Limits = Limits with
         {
@@ -218,7 +218,7 @@ public sealed class FileStore : IStore, IResettableStore
         var directoryLock = DirectoryLock.Take(context);
         try
         {
-            DurableFile.CreateDirectory(Path.Combine(context.Directory, "objects"));
+            DurableFile.CreateDirectory(context.ObjectDirectory);
             DurableFile.CreateDirectory(context.TemporaryDirectory);
             DeleteLeftovers(context);
             return new FileStore(context, directoryLock);

@@ -46,6 +46,9 @@ internal sealed record FileStoreContext(string Directory, StoreOptions Options, 
     /// <summary>Directory for files that do not have their final name yet.</summary>
     public string TemporaryDirectory { get; } = Path.Combine(Directory, "tmp");
 
+    /// <summary>Directory of the store's objects.</summary>
+    public string ObjectDirectory { get; } = Path.Combine(Directory, "objects");
+
     public async ValueTask StopThreadsAsync()
     {
         FreedSpace.Hurry();

@@ -9,6 +9,8 @@ internal sealed class MeasuredLog(IEventLog inner, StoreMeasures measures) : IEv
 
     public Exception? AppendError => inner.AppendError;
 
+    public ILogFiles? Files => inner.Files;
+
     public ValueTask<AppendOutcome> TryAppendAsync(
         long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload, CancellationToken cancellationToken) =>
         measures.TimeAsync(

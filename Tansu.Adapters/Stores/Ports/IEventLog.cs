@@ -29,6 +29,9 @@ public interface IEventLog : IAsyncDisposable
     /// <summary>The error behind the latest <see cref="AppendOutcome.Unknown"/>; null if it had none.</summary>
     Exception? AppendError => null;
 
+    /// <summary>The log's files; null unless the store is a directory.</summary>
+    ILogFiles? Files => null;
+
     /// <summary>Tries to create entry <paramref name="number"/> with one durable write.</summary>
     /// <param name="number">The number of the new entry: the last number that the caller knows, plus one.</param>
     /// <param name="head">The entry's head, which must not be empty. The store does not interpret it.</param>

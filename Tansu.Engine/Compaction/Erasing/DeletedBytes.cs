@@ -119,10 +119,15 @@ internal sealed class DeletedBytes(CompactionScope scope)
             }
         }
 
-        return lengths.Keys
-            .Where(name => cut.Contains(name)
-                || ErasurePlan.hasDeletedBytes(lengths[name], needed.GetValueOrDefault(name)))
-            .ToHashSet(StringComparer.Ordinal);
+        foreach (var (name, length) in lengths)
+        {
+            if (!cut.Contains(name) && await HasDeletedBytesAsync(name, length, needed.GetValueOrDefault(name)))
+            {
+                cut.Add(name);
+            }
+        }
+
+        return cut;
 
         async Task CountAsync(Partition partition, List<Use> uses)
         {
@@ -148,6 +153,17 @@ internal sealed class DeletedBytes(CompactionScope scope)
                 .Select(chunk => new Use(
                     chunk.Source.ObjectName!, chunk.Position, ErasurePlan.neededBytes(partition, chunk))));
         }
+    }
+
+    /// <summary>The frames and heads of a linked log file hold no records, so only its payloads count.</summary>
+    private async Task<bool> HasDeletedBytesAsync(string name, long length, long neededBytes)
+    {
+        if (ErasurePlan.hasDeletedBytes(length, neededBytes) && scope.Log.Files is { } files)
+        {
+            length = await files.MeasurePayloadsAsync(name, scope.Token) ?? length;
+        }
+
+        return ErasurePlan.hasDeletedBytes(length, neededBytes);
     }
 
     /// <summary>Marks the parts in whose ranges nothing was found. A change of a part removes its mark.</summary>

@@ -86,12 +86,14 @@ internal sealed class RoomMaker(
                 return;
             }
 
+            // The largest objects are segments and linked log files.
+            var objectBytes = Math.Max(options.JobBytes, disk.FileBytes);
             await foreach (var found in new DeletedBytes(scope).FindAsync())
             {
                 for (var left = new Queue<string>(found.Order(StringComparer.Ordinal)); left.Count > 0;)
                 {
                     var objects = new HashSet<string>(StringComparer.Ordinal) { left.Dequeue() };
-                    while (objects.Count < disk.PortionBytes / options.JobBytes && left.TryDequeue(out var next))
+                    while (objects.Count < disk.PortionBytes / objectBytes && left.TryDequeue(out var next))
                     {
                         objects.Add(next);
                     }

@@ -508,6 +508,7 @@ let private losses =
                     PagedAtChunks = 2
                     UnpagedChunks = 1
                     PageChunks = 100
+                    IsLinked = CompactionLimits.Default.IsLinked
                 }
 
                 let options =
