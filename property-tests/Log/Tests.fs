@@ -30,6 +30,7 @@ let tests =
         Housekeepers.tests
         KeepingUp.tests
         ReadingAhead.tests
+        Slicing.tests
         Costs.tests
         CompactionCosts.tests
         StoredGroups.tests
@@ -38,6 +39,7 @@ let tests =
         WithoutPower.tests
         GarbageGrace.tests
         Erasing.tests
+        LinkedFiles.tests
         ActiveSegments.tests
         Shelving.tests
         ProducerIds.tests

@@ -45,7 +45,8 @@ type Place = { Open: unit -> Task<IStore>; Holds: byte array -> Task<bool>; Clea
 let private contains (wanted: byte array) (bytes: byte array) =
     ReadOnlySpan(bytes).IndexOf(ReadOnlySpan wanted) >= 0
 
-let directory () =
+/// A directory whose log files have this size.
+let directoryWith (fileBytes: int64) =
     let root = new TemporaryDirectory(false)
 
     let read (path: string) =
@@ -59,8 +60,7 @@ let directory () =
         with :? FileNotFoundException -> [||]
 
     Task.FromResult {
-        // Small log files, so that some become spare files and are written over.
-        Open = fun () -> StoreUrl.OpenAsync($"file://{root.Path}", StoreOptions(FileRollBytes = 20_000L), none)
+        Open = fun () -> StoreUrl.OpenAsync($"file://{root.Path}", StoreOptions(FileRollBytes = fileBytes), none)
         Holds =
             fun wanted ->
                 Directory.GetFiles(root.Path, "*", SearchOption.AllDirectories)
@@ -68,6 +68,9 @@ let directory () =
                 |> Task.FromResult
         Cleanup = (root :> IDisposable).Dispose
     }
+
+/// Small log files, so that some become spare files and are written over.
+let directory () = directoryWith 20_000L
 
 let private bucket () =
     let mock = new S3Mock.S3Mock(S3Mock.ordinary)

@@ -15,6 +15,7 @@ type private Step =
     | Append
     | AppendWithFailingSync
     | PutObject
+    | LinkOldestFile
     | SaveSnapshot
     | TrimAll
 
@@ -27,6 +28,8 @@ type private Promises = {
     IsAppending: bool
     NewestSnapshot: int64
     ObjectCount: int
+    /// The first entry of each linked file, with the positions of its payloads.
+    Linked: (int64 * int list) list
 }
 
 let private noPromises = {
@@ -36,6 +39,7 @@ let private noPromises = {
     IsAppending = false
     NewestSnapshot = 0L
     ObjectCount = 0
+    Linked = []
 }
 
 type private TestDisk(isLocal: bool) =
@@ -47,6 +51,8 @@ let private sample (number: int64) =
     content (int number) (Random(int Check.seed ^^^ int number).Next(3_000, 5_000))
 
 let private objectName (number: int) = $"data/shard-0/{number}"
+
+let private linkName (first: int64) = $"data/linked/{first}"
 
 let private openStore (disk: Disk) (root: string) =
     // A start may cut a torn entry, or rebuild the index of a file whose trim was lost.
@@ -91,12 +97,25 @@ let private expectKept isLocal (promises: Promises) root =
             Expect.isTrue (snapshot.Content.ToArray() = sample snapshot.Number) "the snapshot's bytes"
 
         // An object that was not promised must be whole too, if it is there.
-        let! listed = namesOf store.Blobs ""
+        let! listed = namesOf store.Blobs "data/shard-0/"
 
         for number in 1 .. max listed.Length promises.ObjectCount do
             let expected = sample (int64 number)
             let! found = readBlob store.Blobs (objectName number) 0L expected.Length
             Expect.isTrue (found = expected) $"object {number}"
+
+        for first, positions in promises.Linked do
+            for index, position in List.indexed positions do
+                let expected = sample (first + int64 index)
+                let! found = readBlob store.Blobs (linkName first) (int64 position) expected.Length
+                Expect.isTrue (found = expected) $"payload {index} of the linked file {first}"
+
+            let bytes =
+                positions
+                |> List.mapi (fun index _ -> (sample (first + int64 index)).LongLength)
+
+            let! measured = log.Files.MeasurePayloadsAsync(linkName first, none)
+            Expect.equal measured (Nullable(List.sum bytes)) "the length of the linked payloads"
 
         let! cluster = store.GetOrCreateClusterAsync(ReadOnlyMemory "later"B, none)
 
@@ -132,6 +151,12 @@ let private take (recorder: Recorder) (disk: TestDisk) (store: FileStore) (log: 
             let number = before.ObjectCount + 1
             do! store.Blobs.PutAsync(objectName number, sequence (sample (int64 number)), none)
             told.Value <- { before with ObjectCount = number }
+        | LinkOldestFile ->
+            let first = log.Files.ListFirstNumbers()[0]
+            let! layout = log.Files.DescribeAsync(first, none)
+            let! isLinked = log.Files.TryLinkAsync(first, linkName first, none)
+            Expect.isTrue isLinked "the link"
+            told.Value <- { before with Linked = (first, List.ofArray layout.Positions) :: before.Linked }
         | SaveSnapshot ->
             do! log.SaveSnapshotAsync(before.LastEntry, sequence (sample before.LastEntry), none)
             told.Value <- { before with NewestSnapshot = before.LastEntry }
@@ -214,6 +239,16 @@ let tests =
                 let random = Random(int Check.seed)
                 let! points, between = firstLife true random [ 10; 6; 3 ]
                 do! cutPowerAt true random "first start" points
+                expectSynced between
+                Expect.exists points hasFileWrittenOver "a trimmed file is written over"
+            })
+
+        testCaseTask "at any step loses no linked file, while the log trims it and recycles the others" (fun () ->
+            task {
+                let round = List.replicate 11 Append @ [ LinkOldestFile; TrimAll ]
+                let steps = round @ List.replicate 5 Append @ [ TrimAll ] @ round
+                let! points, between = live true { Disk = emptyDisk; Told = noPromises } steps
+                do! cutPowerAt true (Random(int Check.seed)) "linking" points
                 expectSynced between
                 Expect.exists points hasFileWrittenOver "a trimmed file is written over"
             })
