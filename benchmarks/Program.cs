@@ -16,6 +16,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["limits"] = LimitsBenchmark.RunAsync,
     ["load"] = LoadBenchmark.RunAsync,
     ["kafka"] = KafkaBenchmark.RunAsync,
+    ["disk"] = DiskBenchmark.RunAsync,
     ["mirror"] = MirrorBenchmark.RunAsync,
     ["fleet"] = FleetBenchmark.RunAsync,
     ["footprint"] = FootprintBenchmark.RunAsync,

@@ -9,7 +9,7 @@ internal static class BulkLoad
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     public static IEnumerable<(string Row, double Value)> WriteAndRead(
-        ComparedTopic topic, int recordBytes, TimeSpan duration, long most = long.MaxValue)
+        ComparedTopic topic, int recordBytes, TimeSpan duration, long most = long.MaxValue, Action? beforeRead = null)
     {
         var address = $"127.0.0.1:{topic.Broker.Port}";
         var from = topic.EndOffsets();
@@ -35,6 +35,7 @@ internal static class BulkLoad
             throw new InvalidOperationException("the broker does not have the records that were sent");
         }
 
+        beforeRead?.Invoke();
         using var consumer = new ConsumerBuilder<Ignore, Ignore>(new ConsumerConfig
         {
             BootstrapServers = address,

@@ -9,97 +9,122 @@ namespace Tansu.Benchmarks;
 /// </summary>
 internal static class KafkaBenchmark
 {
-    /// <summary>The rounds that run before the measured ones, so that Java has compiled its code.</summary>
-    private const int WarmUpRounds = 6;
-
-    public static readonly string[] Brokers = ["Tansu", "Kafka, syncing", "Kafka, defaults"];
+    /// <summary>The rounds that Kafka runs before the first turn, so that Java has compiled its code.</summary>
+    private const int WarmUpRounds = 5;
 
     public static async Task<int> RunAsync(string[] arguments)
     {
-        if (ApacheKafka.FindHome() is not { } home)
+        if (ApacheKafka.FindHome() is null)
         {
             return 2;
         }
 
+        var brokers = ComparedBroker.All(arguments);
+        arguments = Array.FindAll(arguments, static word => !ComparedBroker.IsArgument(word));
         var duration = TimeSpan.FromSeconds(arguments.Length > 0 ? double.Parse(arguments[0], CultureInfo.InvariantCulture) : 2);
         var rounds = arguments.Length > 1 ? int.Parse(arguments[1], CultureInfo.InvariantCulture) : 3;
-        Print(await CompareAsync(home, duration, rounds, hasSmallRecords: true));
+        await CompareAsync(brokers, duration, rounds, hasSmallRecords: true);
+        Print(brokers);
         return 0;
     }
 
-    /// <summary>Returns the values of all rounds, by row and then in the order of <see cref="Brokers"/>.</summary>
-    public static async Task<OrderedDictionary<string, List<double>[]>> CompareAsync(
-        string home, TimeSpan duration, int rounds, bool hasSmallRecords)
-    {
-        var rows = new OrderedDictionary<string, List<double>[]>();
-        for (var broker = 0; broker < Brokers.Length; broker++)
+    /// <summary>Starts all brokers, and lets them take turns, since the speed of a shared disk drifts.</summary>
+    public static Task CompareAsync(ComparedBroker[] brokers, TimeSpan duration, int turns, bool hasSmallRecords) =>
+        ScaleBenchmark.InDirectoryAsync(async root =>
         {
-            await Console.Error.WriteLineAsync(Brokers[broker]);
-            var measured = await ScaleBenchmark.InDirectoryAsync(directory =>
-                MeasureAsync(Prepare(broker, home, directory), directory, duration, rounds, hasSmallRecords));
-            foreach (var (row, value) in measured)
+            List<Running> started = [];
+            try
             {
-                rows.TryAdd(row, [.. Brokers.Select(static _ => new List<double>())]);
-                rows[row][broker].Add(value);
-            }
-        }
+                foreach (var broker in brokers)
+                {
+                    var directory = Directory.CreateDirectory($"{root}/{started.Count}").FullName;
+                    started.Add(await StartAsync(broker, directory));
+                }
 
-        return rows;
-    }
+                await AlternateAsync(started, turns, one => RunRound(one, duration, hasSmallRecords));
+                return 0;
+            }
+            finally
+            {
+                started.ForEach(static one => one.Process.Dispose());
+            }
+        });
 
     /// <summary>Prints the median and the range of each cell.</summary>
-    public static void Print(OrderedDictionary<string, List<double>[]> rows)
+    public static void Print(ComparedBroker[] brokers)
     {
-        Console.WriteLine($"| Median (range) | {string.Join(" | ", Brokers)} |");
-        Console.WriteLine("|---|---|---|---|");
-        foreach (var (row, brokers) in rows)
+        Console.WriteLine($"| Median (range) | {string.Join(" | ", brokers.Select(static one => one.Name))} |");
+        Console.WriteLine($"|---|{string.Concat(brokers.Select(static _ => "---|"))}");
+        foreach (var row in brokers[0].Figures.Keys)
         {
-            var cells = brokers.Select(static values =>
-                $"{Rounded(Medians.Of(values))} ({Rounded(values.Min())} to {Rounded(values.Max())})");
+            var cells = brokers.Select(one => one.Figures[row]).Select(static values => Rounded(Medians.Of(values))
+                + (values.Count == 1 ? "" : $" ({Rounded(values.Min())} to {Rounded(values.Max())})"));
             Console.WriteLine($"| {row} | {string.Join(" | ", cells)} |");
         }
     }
 
-    private static Func<Task<OtherProcess>> Prepare(int broker, string home, string directory) => broker == 0
-        ? () => OtherProcess.BrokerAsync($"file://{directory}/store", "--memory-limit", "1GiB")
-        : ApacheKafka.Prepare(home, directory, broker == 1 ? "log.flush.interval.messages=1" : "");
-
-    private static async Task<List<(string Row, double Value)>> MeasureAsync(
-        Func<Task<OtherProcess>> start, string directory, TimeSpan duration, int rounds, bool hasSmallRecords)
+    private static async Task<Running> StartAsync(ComparedBroker broker, string directory)
     {
+        var start = broker.Prepare(directory, "1GiB");
         Sync();
         var clock = Stopwatch.StartNew();
-        using var broker = await start();
-        ComparedTopic.Create(broker, "first", partitions: 1);
-        List<(string, double)> figures = [("start until a new topic serves, s", clock.Elapsed.TotalSeconds), ("memory after startup, MB", broker.ResidentBytes / 1e6)];
-        var few = ComparedTopic.Create(broker, "few", partitions: 6);
-        var many = ComparedTopic.Create(broker, "many", partitions: 1000);
+        var process = await start();
+        ComparedTopic.Create(process, "first", partitions: 1);
+        broker.Add([("start until a new topic serves, s", clock.Elapsed.TotalSeconds)]);
+        broker.Add([("memory after startup, MB", process.ResidentBytes / 1e6)]);
+        var few = ComparedTopic.Create(process, "few", partitions: 6);
+        return new(broker, process, directory, few, ComparedTopic.Create(process, "many", partitions: 1000));
+    }
+
+    private static async Task AlternateAsync(List<Running> all, int turns, Func<Running, List<(string, double)>> run)
+    {
+        foreach (var kafka in all.Where(static one => one.Broker.Binary is null))
+        {
+            for (var round = 0; round < WarmUpRounds; round++)
+            {
+                run(kafka);
+            }
+        }
+
+        foreach (var one in Enumerable.Range(0, turns).SelectMany(_ => all))
+        {
+            // The second round counts, because it meets the background work that the first has caused.
+            run(one);
+            one.Broker.Add(run(one));
+            one.Broker.Settle(one.Process);
+        }
+
+        foreach (var one in all)
+        {
+            one.Broker.Add(await KafkaTools.MeasureAsync(one.Process));
+            one.Broker.Add([("peak memory, MB", one.Process.PeakResidentBytes / 1e6)]);
+            one.Broker.Settle(one.Process);
+        }
+    }
+
+    private static List<(string, double)> RunRound(Running one, TimeSpan duration, bool hasSmallRecords)
+    {
+        var (few, floor) = (one.Few, Directory.CreateDirectory($"{one.Directory}/{Guid.NewGuid()}").FullName);
         Func<IEnumerable<(string, double)>>[] loads =
         [
             () => BulkLoad.WriteAndRead(few, recordBytes: 10_000, duration),
             () => hasSmallRecords ? BulkLoad.WriteAndRead(few, recordBytes: 100, duration) : [],
             () => SerialLoad.Write(few, clients: 50, duration),
             () => SerialLoad.Write(few, clients: 1, duration),
-            () => [SerialLoad.Floor(Directory.CreateDirectory($"{directory}/{Guid.NewGuid()}").FullName, duration / 2)],
+            () => [SerialLoad.Floor(floor, duration / 2)],
             () => SerialLoad.WriteToReader(few, duration),
-            () => BulkLoad.WriteAndRead(many, recordBytes: 1000, duration),
+            () => BulkLoad.WriteAndRead(one.Many, recordBytes: 1000, duration),
         ];
-        for (var round = 1; round <= WarmUpRounds + rounds; round++)
+        List<(string Row, double Value)> measured = [];
+        foreach (var load in loads)
         {
-            List<(string Row, double Value)> measured = [];
-            foreach (var load in loads)
-            {
-                Sync();
-                measured.AddRange(load());
-            }
-
-            var values = string.Join(' ', measured.Select(static one => Rounded(one.Value)));
-            await Console.Error.WriteLineAsync($"round {round} of {WarmUpRounds + rounds}: {values}");
-            figures.AddRange(round > WarmUpRounds ? measured : []);
+            Sync();
+            measured.AddRange(load());
         }
 
-        figures.Add(("peak memory, MB", broker.PeakResidentBytes / 1e6));
-        return figures;
+        var values = string.Join(' ', measured.Select(static figure => Rounded(figure.Value)));
+        Console.Error.WriteLine($"{one.Broker.Name}: {values}");
+        return measured;
     }
 
     /// <summary>Writes all dirty pages to the disk, so that no load pays for the one before it.</summary>
@@ -110,4 +135,7 @@ internal static class KafkaBenchmark
     }
 
     private static string Rounded(double value) => value.ToString(value < 10 ? "N2" : "N0", CultureInfo.InvariantCulture);
+
+    private sealed record Running(
+        ComparedBroker Broker, OtherProcess Process, string Directory, ComparedTopic Few, ComparedTopic Many);
 }

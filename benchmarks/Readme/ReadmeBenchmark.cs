@@ -24,6 +24,8 @@ internal static class ReadmeBenchmark
     public static async Task<int> RunAsync(string[] arguments)
     {
         CultureInfo.DefaultThreadCurrentCulture = CultureInfo.InvariantCulture;
+        var brokers = ComparedBroker.All(arguments);
+        arguments = Array.FindAll(arguments, static word => !ComparedBroker.IsArgument(word));
         string[] numbers = [.. arguments.TakeWhile(static word => double.TryParse(word, out var one) && one > 0)];
         double Number(int index, string usual) =>
             double.Parse(numbers.ElementAtOrDefault(index) ?? usual, CultureInfo.InvariantCulture);
@@ -33,7 +35,7 @@ internal static class ReadmeBenchmark
             ["limits"] = LimitsAsync,
             ["stores"] = () => ScaleBenchmark.InDirectoryAsync(directory => StoresAsync(directory, duration * 4)),
             ["brokers"] = () => BrokersAsync(duration * 6),
-            ["speed"] = () => SpeedAsync(duration, rounds),
+            ["speed"] = () => SpeedAsync(brokers, duration, rounds),
         };
         string[] chosen = arguments.Length > numbers.Length ? arguments[numbers.Length..] : [.. parts.Keys];
         if (!Array.TrueForAll(chosen, parts.ContainsKey)
@@ -115,18 +117,19 @@ internal static class ReadmeBenchmark
         }
     }
 
-    private static async Task SpeedAsync(TimeSpan duration, int rounds)
+    private static async Task SpeedAsync(ComparedBroker[] brokers, TimeSpan duration, int rounds)
     {
-        var rows = await KafkaBenchmark.CompareAsync(ApacheKafka.FindHome()!, duration, rounds, hasSmallRecords: false);
+        await KafkaBenchmark.CompareAsync(brokers, duration, rounds, hasSmallRecords: false);
         Place("Performance and cost");
-        Console.WriteLine($"| | {string.Join(" | ", KafkaBenchmark.Brokers)} |\n|---|---|---|---|");
+        var shown = brokers[..3];
+        Console.WriteLine($"| | {string.Join(" | ", shown.Select(static one => one.Name))} |\n|---|---|---|---|");
         foreach (var (title, row) in SpeedRows)
         {
-            var cells = rows[row].Select(static values => Rounded(Medians.Of(values)));
+            var cells = shown.Select(one => Rounded(Medians.Of(one.Figures[row])));
             Console.WriteLine($"| {title} | {string.Join(" | ", cells)} |");
         }
 
         Place("Compared with Kafka", "benchmarks/README.md");
-        KafkaBenchmark.Print(rows);
+        KafkaBenchmark.Print(brokers);
     }
 }

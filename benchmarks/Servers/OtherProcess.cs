@@ -98,9 +98,13 @@ internal sealed partial class OtherProcess : IDisposable
     public bool EndsWithin(TimeSpan time) => _process.WaitForExit(time);
 
     /// <summary>Starts the broker in <see cref="BrokerProgram"/>.</summary>
-    public static async Task<OtherProcess> BrokerAsync(string storageEngine, params string[] flags)
+    public static Task<OtherProcess> BrokerAsync(string storageEngine, params string[] flags) =>
+        StartBrokerAsync(BrokerProgram, storageEngine, flags);
+
+    /// <summary>Starts the broker in a given binary.</summary>
+    public static async Task<OtherProcess> StartBrokerAsync(string path, string storageEngine, params string[] flags)
     {
-        var program = Path.GetFullPath(BrokerProgram);
+        var program = Path.GetFullPath(path);
         if (!File.Exists(program))
         {
             throw new InvalidOperationException("run ./publish first, and this from the repository's root");
