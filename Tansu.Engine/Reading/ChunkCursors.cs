@@ -15,7 +15,7 @@ internal sealed record ChunkCursor(int Position, int BatchBytes)
 /// </summary>
 internal sealed class ChunkCursors
 {
-    /// <summary>This many cursors take about 0.5 MB.</summary>
+    /// <summary>The number of cursors, which take about 0.5 MB.</summary>
     private const int Capacity = 4096;
 
     private readonly Lock _lock = new();

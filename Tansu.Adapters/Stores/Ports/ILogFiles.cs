@@ -5,7 +5,7 @@ namespace Tansu.Adapters.Stores;
 /// <param name="PayloadBytes">The total length of the payloads.</param>
 public sealed record LogFileLayout(int[] Positions, long PayloadBytes);
 
-/// <summary>The files of a log in a directory, which can become objects without a copy. Fails as the log does.</summary>
+/// <summary>The files of a log, which can become objects without a copy. Fails as the log does.</summary>
 public interface ILogFiles
 {
     /// <summary>Whether <see cref="TryLinkAsync"/> may succeed on this file system.</summary>
