@@ -77,7 +77,9 @@ let private composed =
             start() {{ compose up --detach && compose run --rm -T topics; }} >&2
             start
             for port in 19092 29092 39092; do echo $port | kcat -b 127.0.0.1:$port -P -t orders -p 2; done
-            for container in $(podman ps --quiet); do podman healthcheck run $container >&2; done
+            for container in $(podman ps --quiet); do
+                podman healthcheck run $container || ! podman inspect $container | grep -A 20 '"Health' || exit
+            done >&2
             compose logs confluent | grep -o 'tansu mirror'
             compose down >&2
             start
