@@ -8,6 +8,7 @@ public static class DiskCalls
 {
     private const int AdviceDontNeed = 4;
     private const int DoNotWait = 8;
+    private const uint RangeWrite = 2;
     private const int AtEmptyPath = 0x1000;
     private const uint StatXLinks = 4;
     private const int LockExclusive = 2;
@@ -98,6 +99,15 @@ public static class DiskCalls
         {
             // Ignore the result: a file system that refuses (one in memory) has nothing to drop.
             _ = Libc.FAdvise(handle, 0, 0, AdviceDontNeed);
+        }
+    }
+
+    /// <summary>Starts writing a range to the disk. Only a later sync makes it durable, and reports errors.</summary>
+    public static void StartWriteback(SafeFileHandle handle, long position, long length)
+    {
+        if (Libc.IsLinux64)
+        {
+            _ = Libc.SyncFileRange(handle, position, length, RangeWrite);
         }
     }
 

@@ -47,6 +47,9 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     public static partial int FDataSync(SafeFileHandle handle);
 
+    [LibraryImport("libc", EntryPoint = "sync_file_range")]
+    public static partial int SyncFileRange(SafeFileHandle handle, long offset, long length, uint flags);
+
     [LibraryImport("libc", EntryPoint = "preadv2")]
     public static partial nint PReadV2(SafeFileHandle handle, Vector* vectors, int count, long offset, int flags);
 

@@ -50,8 +50,10 @@ internal sealed class FileEventLog(
             return AppendHere(number, head, payload);
         }
 
+        // Under a heavy load the caller needs a thread of its own, to cache the next entry while that is written.
+        var continuesHere = payload.Length <= context.Disk.PieceBytes;
         return new ValueTask<AppendOutcome>(
-            _writerThread.RunAsync(_appending, () => writer.Append(number, head, payload), cancellationToken, continuesHere: true));
+            _writerThread.RunAsync(_appending, () => writer.Append(number, head, payload), cancellationToken, continuesHere));
     }
 
     private ValueTask<AppendOutcome> AppendHere(long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload)

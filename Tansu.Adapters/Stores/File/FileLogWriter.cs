@@ -7,7 +7,7 @@ using Tansu.Codec.Records;
 namespace Tansu.Adapters.Stores;
 
 /// <summary>
-/// Writes the entries of one log, each with one gathered write and one fdatasync, on the caller's thread. Only one
+/// Writes the entries of one log, each with gathered writes and one fdatasync, on the caller's thread. Only one
 /// caller writes at a time.
 /// </summary>
 /// <remarks>
@@ -284,16 +284,16 @@ internal sealed class FileLogWriter
     private bool TryWrite(long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload, long position, long zeros)
     {
         EntryFrame.Write(_frame, number, _fileId, head, payload);
-        _buffers.Add(_frame);
-        AddBuffers(head);
-        AddBuffers(payload);
-        for (; zeros > 0; zeros -= Zeros.Length)
-        {
-            _buffers.Add(Zeros[..(int)Math.Min(zeros, Zeros.Length)]);
-        }
-
         try
         {
+            _buffers.Add(_frame);
+            AddBuffers(head);
+            position = WritePieces(payload, position, EntryFrame.Size + head.Length);
+            for (; zeros > 0; zeros -= Zeros.Length)
+            {
+                _buffers.Add(Zeros[..(int)Math.Min(zeros, Zeros.Length)]);
+            }
+
             _context.Disk.Write(_active.Handle, _buffers, position);
             _context.Disk.SyncData(_active.Handle);
             WriteError = null;
@@ -330,6 +330,29 @@ internal sealed class FileLogWriter
         var isWritten = false;
         _context.Write(() => isWritten = TryWrite(number, head, payload, position, zeros: 0));
         return isWritten;
+    }
+
+    /// <summary>
+    /// Writes all but the last piece of an entry, so that the disk works while the kernel copies the next one. Leaves
+    /// the last piece in the buffers, and returns its position.
+    /// </summary>
+    private long WritePieces(ReadOnlySequence<byte> payload, long position, long bufferedBytes)
+    {
+        var pieceBytes = _context.Disk.PieceBytes;
+        while (payload.Length > pieceBytes)
+        {
+            // Aligned pieces share no page, which the disk would get twice.
+            var piece = payload.Slice(0, pieceBytes - ((position + bufferedBytes) % pieceBytes));
+            var length = bufferedBytes + piece.Length;
+            AddBuffers(piece);
+            _context.Disk.Write(_active.Handle, _buffers, position);
+            DiskCalls.StartWriteback(_active.Handle, position, length);
+            _buffers.Clear();
+            (payload, position, bufferedBytes) = (payload.Slice(piece.End), position + length, 0);
+        }
+
+        AddBuffers(payload);
+        return position;
     }
 
     private void AddBuffers(ReadOnlySequence<byte> data)

@@ -9,6 +9,9 @@ namespace Tansu.Adapters.Stores;
 /// </summary>
 internal class Disk
 {
+    /// <summary>A larger payload goes to the disk in pieces of this size, in bytes.</summary>
+    public virtual int PieceBytes => 512 * 1024;
+
     /// <summary>Opens a file, creates it if necessary, and locks it until it is closed.</summary>
     /// <exception cref="IOException">Another process has locked the file.</exception>
     /// <exception cref="StoreRefusedException">The file system has no locks.</exception>

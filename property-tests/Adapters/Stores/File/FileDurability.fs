@@ -46,6 +46,9 @@ type private TestDisk(isLocal: bool) =
     inherit FileFaults.FaultyDisk()
     override _.IsLocal(_, _) = isLocal
 
+    /// Half of the samples are written in pieces.
+    override _.PieceBytes = 4000
+
 /// A log file takes two to five of these as payloads, and is then long enough to be written over.
 let private sample (number: int64) =
     content (int number) (Random(int Check.seed ^^^ int number).Next(3_000, 5_000))

@@ -23,6 +23,7 @@ type internal Call =
 /// Disk whose calls fail if Decide returns an error number and the count of bytes to write before the failure.
 type internal FaultyDisk() =
     inherit Disk()
+    let mutable writtenTo = -1L
     member val Decide: Call -> (int * int) option = (fun _ -> None) with get, set
 
     /// Makes the disk full for new entries. Repairs of the file still work, because they overwrite existing bytes.
@@ -53,7 +54,8 @@ type internal FaultyDisk() =
         | None -> ()
 
     override this.Write(handle, buffers, position) =
-        this.IsWritingEntry <- buffers.Count > 1
+        this.IsWritingEntry <- buffers.Count > 1 || (this.IsWritingEntry && position = writtenTo)
+        writtenTo <- position + int64 (buffers |> Seq.sumBy _.Length)
 
         match this.Decide Write with
         | Some(errno, count) ->
@@ -368,6 +370,30 @@ let tests =
         threads
         Check.propertyTimes 100 "every acknowledged entry survives failing disks and restarts" (fun (seed: int) ->
             (campaign false 40 seed).GetAwaiter().GetResult() |> ignore)
+        for name, errno in [ "a full disk", errnoNoSpace; "an I/O error", errnoInputOutput ] do
+            withFaulty $"{name} after the first pieces of a large entry leaves none of it" (fun disk log ->
+                task {
+                    let large, writes = content 4 (4 * disk.PieceBytes), ref 0
+
+                    disk.Decide <-
+                        fun call ->
+                            if call = Write && Threading.Interlocked.Increment writes = 3 then
+                                Some(errno, 50)
+                            else
+                                None
+
+                    try
+                        let! outcome = tryAppend log 4L (headOf 4L) large
+                        Expect.equal outcome AppendOutcome.Unknown "the failed append"
+                    with :? StoreUnavailableException as failure ->
+                        Expect.isTrue failure.IsFull "the reason"
+
+                    let! outcome = tryAppend log 4L (headOf 4L) large
+                    Expect.equal outcome AppendOutcome.Appended "the retry"
+                    let! stored = readPayload log 4L 0 large.Length
+                    Expect.isTrue (stored = large) "the payload"
+                })
+
         testCaseTask
             "every acknowledged entry survives failing disks and killed brokers, written over trimmed ones"
             (fun () ->
