@@ -21,8 +21,8 @@ public record CopyOptions
     /// <summary>Receives one line about each thing that the operator should know.</summary>
     public Action<string>? OnNotice { get; init; }
 
-    /// <summary>The memory for all that is being copied.</summary>
-    public ByteBudget Memory { get; init; } = new(long.MaxValue);
+    /// <summary>The memory for all that is being copied. The default holds one linked log file.</summary>
+    public ByteBudget Memory { get; init; } = new(96 * 1024 * 1024);
 }
 
 /// <summary>Asks for a restore or a fork of a cluster.</summary>
@@ -41,6 +41,9 @@ public sealed record CopyRequest(string FromUrl, string ToUrl) : CopyOptions
 
     /// <summary>Whether the copy fails if the cluster has moved from the source to another store.</summary>
     public bool IsBackup { get; init; }
+
+    /// <summary>Whether the primary store with this URL has detached the source, which was its standby.</summary>
+    public Func<string, Task<bool>> IsDetachedAsync { get; init; } = static _ => Task.FromResult(false);
 
     /// <summary>
     /// The time for which the cluster keeps the objects of a fork. With null nothing is written to the cluster's store,

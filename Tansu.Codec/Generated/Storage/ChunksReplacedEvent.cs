@@ -50,7 +50,7 @@ public sealed class ChunksReplacedEvent : IStoredMessage<ChunksReplacedEvent>, I
     /// <summary>The new pages.</summary>
     public Page[] Pages { get; set; } = [];
 
-    /// <summary>The new chunks. Only a restored partition gets some that are not in segments.</summary>
+    /// <summary>The new chunks. They are in segments, except in a restored partition or a linked log file.</summary>
     public Chunk[] Chunks { get; set; } = [];
 
     /// <summary>Changes in the number of chunks that pages list, for each object.</summary>
@@ -322,7 +322,7 @@ public sealed class ChunksReplacedEvent : IStoredMessage<ChunksReplacedEvent>, I
         }
     }
 
-    /// <summary>The new chunks. Only a restored partition gets some that are not in segments.</summary>
+    /// <summary>The new chunks. They are in segments, except in a restored partition or a linked log file.</summary>
     public sealed class Chunk
     {
         /// <summary>Offset of the first record.</summary>

@@ -90,15 +90,46 @@ let tests =
 
             inDirectory $"one tiny deleted record is erased {name}, by a rewrite of its file alone" (fun scene ->
                 task {
-                    let! tiny = scene.Topic("tiny", [])
-                    do! scene.Write(tiny, [ "k", "<secret>" ])
-                    let! even, _ = linkTwo scene []
-                    do! scene.DeleteBefore(tiny, 1L)
+                    let! key = scene.Topic("bulk", [])
+                    do! scene.Write(key, [ "k", "<secret>" ])
+                    do! write scene [ key ] largeBytes [ 0..41 ]
+                    do! maintain scene
+                    Expect.equal (writtenBytes scene) 0L "all files are linked"
+                    do! scene.DeleteBefore(key, 1L)
                     do! erase scene
                     do! scene.Expect(false, [ "<secret>" ])
                     Expect.isLessThan (writtenBytes scene) (13L * int64 largeBytes) "one file and the active one"
-                    do! expectRecords scene even largeBytes [ 0..2..40 ]
+                    do! expectRecords scene key largeBytes [ 0..41 ]
                 })
+
+        inDirectory "erasing a tiny topic does not rewrite its large neighbour" (fun scene ->
+            task {
+                let! bulk = scene.Topic("bulk", [])
+                let! tiny = scene.Topic("tiny", [])
+
+                for number in 0..41 do
+                    do! write scene [ bulk ] largeBytes [ number ]
+                    do! scene.Write(tiny, [ "k", "<secret>" ])
+
+                do! maintain scene
+                let before = writtenBytes scene
+                let! _ = scene.Cluster.DeleteTopicsAsync([| ByName "tiny" |], Rig.patience)
+                let! _ = scene.Erase()
+                do! scene.Expect(false, [ "<secret>" ])
+                Expect.isLessThan (writtenBytes scene - before) (int64 largeBytes) "rewritten bytes"
+            })
+
+        testCase "the partitions of a topic expire together unless it has a size limit"
+        <| fun () ->
+            let areLinked configs numbers =
+                LinkPlan.expireTogether (fun _ -> ValueSome(Cleanup.ofConfigs (Map configs))) [|
+                    for number in numbers ->
+                        { Partition = Rig.partition number; List = ChunkList.Empty; First = 0; Count = 0 }
+                |]
+
+            Expect.isTrue (areLinked [] [ 0; 1 ]) "no limit"
+            Expect.isTrue (areLinked [ "retention.bytes", "1000" ] [ 0; 0 ]) "one partition"
+            Expect.isFalse (areLinked [ "retention.bytes", "1000" ] [ 0; 1 ]) "two partitions"
 
         for name, bytes, configs in
             [
