@@ -611,16 +611,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
     }
 
     /// <summary>The offset after the last record.</summary>
-    private static long EndOf(RecordBytes records)
-    {
-        var end = 0L;
-        foreach (var batch in new RecordBatches(records[records.Count - 1]))
-        {
-            end = batch.Header.LastOffset + 1;
-        }
-
-        return end;
-    }
+    private static long EndOf(RecordBytes records) => new RecordBatches(records[records.Count - 1]).EndOffset();
 
     private static FetchResponse.PartitionData Failed(FetchPartition partition, ErrorCode error) => new()
     {

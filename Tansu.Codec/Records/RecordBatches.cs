@@ -12,6 +12,18 @@ public readonly struct RecordBatches(ReadOnlyMemory<byte> bytes)
     /// <summary>Starts at the first batch.</summary>
     public Enumerator GetEnumerator() => new(_bytes.Span);
 
+    /// <summary>The offset after the last batch; 0 if there is none.</summary>
+    public long EndOffset()
+    {
+        var end = 0L;
+        foreach (var batch in this)
+        {
+            end = batch.Header.LastOffset + 1;
+        }
+
+        return end;
+    }
+
     /// <summary>A batch in the range.</summary>
     /// <param name="Position">The batch's position, in bytes from the start of the range.</param>
     /// <param name="Header">The batch's header. Its base offset may not be set yet.</param>

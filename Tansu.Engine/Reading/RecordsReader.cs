@@ -210,7 +210,8 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
 
                 slices[count++] = slice;
                 total += slice.Length;
-                if (slice.Length < chunk.Length && OffsetAfter(slice) is var next && next <= chunk.LastOffset)
+                if (slice.Length < chunk.Length
+                    && new RecordBatches(slice).EndOffset() is var next && next <= chunk.LastOffset)
                 {
                     if (bytes.Length == chunk.Length && bytes.Span.Overlaps(slice.Span, out var position))
                     {
@@ -282,17 +283,6 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
 
         var key = new CacheKey(shard, written.DataObject is null ? entryNumber : 0, written.DataObject, CacheKey.Whole);
         return new KeptRecords(cache, key, block, lease);
-    }
-
-    private static long OffsetAfter(ReadOnlyMemory<byte> batches)
-    {
-        var next = 0L;
-        foreach (var batch in new RecordBatches(batches))
-        {
-            next = batch.Header.LastOffset + 1;
-        }
-
-        return next;
     }
 
     /// <summary>Cuts batches out of a chunk: from the one that contains the offset on, as many as fit.</summary>

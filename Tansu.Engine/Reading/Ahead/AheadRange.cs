@@ -54,11 +54,7 @@ internal sealed class AheadRange(ReadAheadBuffer buffer, RecordsReader reader, C
         try
         {
             var bytes = memory.AsMemory(0, LengthOf(chunks));
-            if (!await reader.TryReadInZoneAsync(chunks[0], bytes))
-            {
-                await reader.ReadSourceAsync(chunks[0], chunks[0].Position, bytes);
-            }
-
+            await reader.ReadPartAsync(chunks[0], 0, bytes);
             for (var index = 0; index < chunks.Length; index++)
             {
                 _areIntact[index] = ChunkCheck.Prepare(chunks[index], BytesOf(index).Span, reader.LeaderEpoch) is null;
