@@ -37,9 +37,17 @@ internal static class ClientZone
     }
 
     /// <summary>Finds the zone of the smallest subnet that has the address.</summary>
-    public static string? OfAddress(IPAddress address, (string Zone, IPNetwork Subnet)[] subnets) => subnets
-        .Where(one => one.Subnet.Contains(address))
-        .OrderByDescending(static one => one.Subnet.PrefixLength)
-        .Select(static one => one.Zone)
-        .FirstOrDefault();
+    public static string? OfAddress(IPAddress address, (string Zone, IPNetwork Subnet)[] subnets)
+    {
+        var (found, longest) = ((string?)null, -1);
+        foreach (var (zone, subnet) in subnets)
+        {
+            if (subnet.PrefixLength > longest && subnet.Contains(address))
+            {
+                (found, longest) = (zone, subnet.PrefixLength);
+            }
+        }
+
+        return found;
+    }
 }

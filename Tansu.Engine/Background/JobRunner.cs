@@ -25,7 +25,7 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
 {
     private readonly TaskCompletionSource _completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource[] _stopping = [new(), new(), new()];
-    private readonly List<(Stage Stage, Job Job, Task Loop)> _loops = [];
+    private readonly List<Started> _loops = [];
 
     /// <summary>Faults with the first fatal failure of a job, or ends as the first watched task does.</summary>
     public Task Completion => _completion.Task;
@@ -79,7 +79,7 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
             {
                 if (job is not null)
                 {
-                    _loops.Add((stage, job, RunAsync(job, stage)));
+                    _loops.Add(new(stage, job, RunAsync(job, stage)));
                 }
             }
         }
@@ -161,4 +161,6 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
             return Pause.Of(backoff.Next());
         }
     }
+
+    private sealed record Started(Stage Stage, Job Job, Task Loop);
 }

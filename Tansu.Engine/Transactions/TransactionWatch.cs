@@ -90,12 +90,13 @@ internal sealed class TransactionWatch
         // End the longest overdue ones first, in an order that is the same in every process. A failure must not keep
         // the others waiting.
         ExceptionDispatchInfo? first = null;
-        foreach (var (transactionalId, one, _) in seen
-            .Select(item => (item.Key, item.Value, Overdue: _options.TimeProvider.GetElapsedTime(item.Value.At, now) - Patience(item.Value)))
-            .Where(item => IsItsTurn(item.Value.Shard, item.Overdue))
-            .OrderByDescending(static item => item.Overdue)
-            .ThenBy(static item => item.Key, StringComparer.Ordinal))
+        TimeSpan Overdue(string id) => _options.TimeProvider.GetElapsedTime(seen[id].At, now) - Patience(seen[id]);
+        foreach (var transactionalId in seen.Keys
+            .Where(id => IsItsTurn(seen[id].Shard, Overdue(id)))
+            .OrderByDescending(id => Overdue(id).Ticks)
+            .ThenBy(static id => id, StringComparer.Ordinal))
         {
+            var one = seen[transactionalId];
             if (stopping.IsCancellationRequested)
             {
                 return;
