@@ -138,7 +138,7 @@ public sealed class Cluster : IAsyncDisposable
         var holds = new HoldKeeper(new HoldStore(store.FirstBlobs), catalog, Self, history.Limits.Most, options);
         History = new ClusterHistory(identity, store, catalog, shards, Schemas, holds, history);
         logs.ShardOpener.Holds = holds;
-        LastBackup = new(store.FirstBlobs, options.TimeProvider, _runner.Stopping(Stage.Housekeeping));
+        LastBackup = new(store, () => Standby?.Store, options.TimeProvider, _runner.Stopping(Stage.Housekeeping));
 
         var turn = new PassTurn(options.PassInterval, _runner.Stopping(Stage.Housekeeping));
         var moving = (options.DataStoreBacklogBytes, options.CompactionMemoryBytes);

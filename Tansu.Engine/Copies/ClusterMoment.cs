@@ -120,6 +120,11 @@ internal sealed class ClusterMoment
         if (catalog.Note is { Role: not StoreRole.Open } role)
         {
             var source = $"the source {ClusterMovedException.Describe(role.Role, role.OtherUrl)}";
+            if (request.IsBackup && !IsSuperseded && await request.IsDetachedAsync(role.OtherUrl))
+            {
+                (IsSuperseded, source) = (true, $"the source was detached from {role.OtherUrl}");
+            }
+
             if (request.IsBackup && IsSuperseded)
             {
                 throw new RestoreException(

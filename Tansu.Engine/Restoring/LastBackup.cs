@@ -6,10 +6,10 @@ using Tansu.Adapters.Threads;
 namespace Tansu.Engine.Restoring;
 
 /// <summary>
-/// The recovery point of the last backup, which <c>tansu backup</c> records in its source. Brokers read it only on
-/// demand, so it costs an idle cluster nothing. Thread-safe.
+/// The recovery point of the last backup, which <c>tansu backup</c> records in its source: the primary store or the
+/// standby. Brokers read it only on demand, so it costs an idle cluster nothing. Thread-safe.
 /// </summary>
-public sealed class LastBackup(IBlobStore blobs, TimeProvider clock, CancellationToken stopping)
+public sealed class LastBackup(IStore store, Func<IStore?> standby, TimeProvider clock, CancellationToken stopping)
 {
     /// <summary>A backup may write only in this folder, where brokers ignore names that are not ids.</summary>
     private const string Name = "holds/last-backup";
@@ -23,6 +23,7 @@ public sealed class LastBackup(IBlobStore blobs, TimeProvider clock, Cancellatio
     private readonly Lock _lock = new();
     private Task? _reading;
     private long _readAt;
+    private long _standbyMs;
     private long _momentMs = -1;
 
     /// <summary>Milliseconds since 1970; 0 if the record is missing or corrupt, and null before it was read.</summary>
@@ -69,17 +70,28 @@ public sealed class LastBackup(IBlobStore blobs, TimeProvider clock, Cancellatio
 
     private async Task ReadAsync()
     {
+        var ownMs = await ReadAsync(store);
+        Volatile.Write(ref _momentMs, Math.Max(ownMs, _standbyMs));
+        if (standby() is { } other)
+        {
+            _standbyMs = await ReadAsync(other);
+            Volatile.Write(ref _momentMs, Math.Max(ownMs, _standbyMs));
+        }
+    }
+
+    private async Task<long> ReadAsync(IStore source)
+    {
         var bytes = new byte[Bytes];
         try
         {
-            await blobs.ReadAsync(Name, 0, bytes, stopping);
+            await source.FirstBlobs.ReadAsync(Name, 0, bytes, stopping);
             var momentMs = BinaryPrimitives.ReadInt64BigEndian(bytes);
             var isIntact = BinaryPrimitives.ReadUInt32BigEndian(bytes.AsSpan(sizeof(long))) == ChecksumOf(momentMs);
-            Volatile.Write(ref _momentMs, isIntact ? momentMs : 0);
+            return isIntact ? momentMs : 0;
         }
         catch (BlobMissingException)
         {
-            Volatile.Write(ref _momentMs, 0);
+            return 0;
         }
     }
 }

@@ -5,6 +5,7 @@ using Tansu.CommandLine;
 using Tansu.Engine.Checking;
 using Tansu.Engine.Copies;
 using Tansu.Engine.Restoring;
+using Tansu.Engine.Standby;
 using Tansu.Tool.Terminal;
 using static Tansu.Tool.Terminal.HistoryText;
 using static Tansu.Tool.Terminal.ValueText;
@@ -94,6 +95,7 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
             MomentMs = task.CopiedTime is PastTime.TimeAgo { milliseconds: 0 } ? null : task.CopiedTime.MomentMs(clock),
             IsFork = IsFork,
             IsBackup = task.IsBackup,
+            IsDetachedAsync = primaryUrl => RoleNotice.IsDetachedAsync(task.SourceUrl, primaryUrl, stop),
             ForkLife = task.ForkKeptMs is { } keptMs ? TimeSpan.FromMilliseconds(keptMs) : null,
             Patience = patience,
             Checker = task.ChecksCopy ? checker : null,

@@ -43,6 +43,9 @@ let private neglected =
         Expect.stringContains (ask broker "audit") "detach standby" "the audit trail"
         Expect.stringContains (ask broker "erase --execute") "former standby s3://test/b" "the detached standby"
 
+        for former in [ "b"; "replaced" ] do
+            expectExit scene 1 $"backup s3://test/{former} s3://test/backup --execute" "was detached from"
+
         broker.Process.Terminate() |> ignore
         scene.Run "promote s3://test/b --yes" |> ignore
         send (scene.Start own) [ "not fenced" ])

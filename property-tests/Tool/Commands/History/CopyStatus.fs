@@ -54,6 +54,11 @@ let private everywhere () =
     File.WriteAllText($"{scratch.Path}/store/objects/holds/last-backup", "twelve bytes")
     broker.Until("a corrupt record is ignored", shows "no backup recorded")
 
+    onStores null 0 $"backup {scratch.Path}/standby {scratch.Path}/second --yes"
+    |> ignore
+
+    broker.Until("a backup of the standby counts too", shows "last backup ")
+
 let private readOnly () =
     use scratch = new Scratch()
     use mock = new S3Mock.S3Mock(S3Mock.ordinary)
