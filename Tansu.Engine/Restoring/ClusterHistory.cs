@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
@@ -252,8 +253,21 @@ public sealed class ClusterHistory
         }
 
         plan = Warn(plan, $"This replaces the empty topic {name}, which was re-created after the deletion. Running "
-            + "consumers may keep their position in it instead of the restored offsets, and read records again.");
-        return submit is not null && await KeepLateRecordsAsync(replaced, submit, onStep, cancellationToken) is { } kept
+            + "consumers rejoin their groups, and continue at the restored offsets.");
+        if (submit is null)
+        {
+            return plan;
+        }
+
+        var restarting = restore.Archived.RestartMembersAsync(restore.Positions, cancellationToken);
+        await restarting.Settled();
+        if (!restarting.IsCompletedSuccessfully)
+        {
+            plan = Warn(plan, "Some consumers could not be made to rejoin, and may skip records. Stop them, and run "
+                + $"`tansu group reset-offsets GROUP --topic {name} --at {HistoryRules.momentText(plan.MomentMs)}`.");
+        }
+
+        return await KeepLateRecordsAsync(replaced, submit, onStep, cancellationToken) is { } kept
             ? Warn(plan, $"Records arrived while the empty topic was being replaced. They are in the topic {kept}.")
             : plan;
     }

@@ -103,7 +103,7 @@ internal sealed class TopicRestore
     /// <summary>The re-created topic without records that the new one replaces; null if the name is free.</summary>
     public Topic? Replaced { get; private set; }
 
-    private IEnumerable<GroupPositions> Positions =>
+    public IEnumerable<GroupPositions> Positions =>
         _steps.OfType<ReturnStep.GivePositions>().Select(static step => step.positions);
 
     private RecordOrigin[] Origins => _steps.OfType<ReturnStep.NoteOrigins>().Single().origins;

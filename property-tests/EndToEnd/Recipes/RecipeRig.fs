@@ -48,12 +48,12 @@ let quoted (page: string) (start: string) =
 
 /// A producer of numbers and a group member, with librdkafka's defaults. The member creates a missing topic, which is
 /// the default of the Java client.
-type Traffic(bootstrap: string, topic: string, group: string) =
+type Traffic(bootstrap: string, topic: string, group: string, ?startsPaused: bool) =
     let acknowledged, consumed = ConcurrentQueue<int>(), ConcurrentQueue<int>()
     let said = ConcurrentQueue<string>()
     let stop = new CancellationTokenSource()
     let mutable sent = 0
-    let mutable isPaused = false
+    let mutable isPaused = defaultArg startsPaused false
 
     let producer =
         ProducerBuilder<Null, string>(ProducerConfig(BootstrapServers = bootstrap))
@@ -101,6 +101,10 @@ type Traffic(bootstrap: string, topic: string, group: string) =
 
     member _.Acknowledged = set acknowledged
     member _.Consumed = set consumed
+
+    member _.HasFetched =
+        consumer.Assignment
+        |> Seq.exists (fun partition -> not (consumer.GetWatermarkOffsets partition).High.IsSpecial)
 
     /// Lets the producer idle, once all its records are acknowledged.
     member _.Pause() =

@@ -53,6 +53,22 @@ let private deletedTopic =
         tell broker $"topic undelete orders --id {id} --execute"
         expectAll newer broker "orders")
 
+let private unreadRecords =
+    inScene "a running consumer gets the unread records of an undeleted topic that starts above 0" (fun scene ->
+        let operator = Operator scene
+        operator.Type "tansu --storage-engine ./store &" |> ignore
+        operator.Type "seq 100 119 | tansu cat produce orders" |> ignore
+        let broker = operator.Broker
+        tell broker "topic delete-records orders --before 5 --execute"
+        tell broker "group reset-offsets shop --topic orders --to-offset 10 --execute"
+        tell broker "topic delete orders"
+        tell broker "topic create orders"
+        use traffic = new Traffic(operator.Address, "orders", "shop", startsPaused = true)
+        until "the member has a position in the empty topic" (fun () -> traffic.HasFetched)
+        operator.Follow "Recover a deleted topic" |> ignore
+        until "the member reads on" (fun () -> traffic.Consumed.Contains 119)
+        Expect.equal traffic.Consumed (set [ 110..119 ]) "the records from the committed offset on")
+
 let private pointInTime =
     withTraffic "deleted records and skipped offsets" "./store" "shop" (fun operator traffic ->
         let broker = operator.Broker
@@ -167,4 +183,12 @@ let private routine =
         until "the member has skipped nothing" (fun () -> Set.isSubset (all - early) traffic.Consumed))
 
 let tests =
-    testList "recipes" [ deletedTopic; pointInTime; lostStore; firstAcl; routine; Runbook.tests ]
+    testList "recipes" [
+        deletedTopic
+        unreadRecords
+        pointInTime
+        lostStore
+        firstAcl
+        routine
+        Runbook.tests
+    ]
