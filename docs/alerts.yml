@@ -87,10 +87,10 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "A failover would lose the last {{ $value | humanizeDuration }} of writes"
+          summary: "A failover would lose at least the last {{ $value | humanizeDuration }} of writes"
           runbook_url: docs/operations/runbook.md#check-the-standby-and-backups
       - alert: TansuBackupOld
-        # The range keeps the alert working after a failover, when the new store has no backup on record.
+        # The range keeps the alert working for a week after a failover, when no backup is on record.
         expr: time() - max by (job) (max_over_time(tansu_backup_timestamp_seconds[7d])) > 26 * 3600
         for: 15m
         labels: { severity: warning }

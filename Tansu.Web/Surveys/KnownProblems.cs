@@ -144,8 +144,8 @@ internal static class KnownProblems
                 .Count(topic => cluster.TableOf(topic, clock.NowMs()).Problem is not null) switch
             {
                 0 => null,
-                1 => "1 table is failing or lagging.",
-                var count => $"{count} tables are failing or lagging.",
+                1 => "1 table is failing, lagging or incomplete.",
+                var count => $"{count} tables are failing, lagging or incomplete.",
             });
     }
 
