@@ -60,6 +60,7 @@ services:
       - |
         cub kafka-ready -b confluent:9092 1 30
         nc -z zookeeper 2181
+        for try in $$(seq 50); do echo ruok | nc zookeeper 2181 | grep -q imok; done
         for host in apache bitnami; do
           kafka-topics --bootstrap-server $$host:9092 --create --if-not-exists --topic orders --partitions 3
         done
