@@ -173,5 +173,5 @@ type TlsFront(certificate: X509Certificate2, behind: Uri) =
     interface IDisposable with
         member _.Dispose() =
             stopping.Cancel()
-            listener.Dispose()
             accepting.Wait()
+            listener.Dispose()
