@@ -4,6 +4,8 @@ name: build
 on:
   push:
   pull_request:
+  schedule:
+    - cron: "47 2 * * *"
 
 permissions:
   contents: read
@@ -55,6 +57,7 @@ jobs:
         with: { global-json-file: global.json }
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
+        env: { LONG_TESTS: "${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && '1' || '' }}" }
 
   audit:
     runs-on: ubuntu-24.04

@@ -42,12 +42,12 @@ let tests =
             SharedHistory.tests
             testList "standby" [
                 Switches.tests
-                Promotions.tests
-                StandbyReaders.tests
+                Lane.mock Promotions.tests
+                Lane.mock StandbyReaders.tests
                 Refills.tests
-                RecordedPair.tests
+                Lane.mock RecordedPair.tests
             ]
-            Recipes.tests
+            Lane.mock Recipes.tests
             DatabaseFailover.tests
             Mirroring.tests
             Operating.tests

@@ -135,10 +135,16 @@ let tests =
                 task {
                     use scratch = new Scratch()
 
-                    for arguments in [ everything command; words command @ [ "--help" ] ] do
-                        let! built = runBuilt scratch.Path [] arguments
-                        let! native = runBy [ Native.program.Value ] scratch.Path [] arguments
-                        Expect.equal (timeless native) (timeless built) "output and exit code"
+                    let compare arguments =
+                        task {
+                            let! built = runBuilt scratch.Path [] arguments
+                            let! native = runBy [ Native.program.Value ] scratch.Path [] arguments
+                            Expect.equal (timeless native) (timeless built) "output and exit code"
+                        }
+
+                    let help = compare (words command @ [ "--help" ])
+                    do! compare (everything command)
+                    do! help
                 })
 
         testCaseTask "every command works against a broker" (fun () ->

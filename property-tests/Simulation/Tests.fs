@@ -179,18 +179,6 @@ let tests =
         )
 
         Layer.slow (
-            testCase
-                "150 more seeds: every promise holds, and everything happens"
-                (expectCovered covered (firstSeed + 8) 150)
-        )
-
-        Layer.slow (
-            testCase
-                "16 seeds with a standby: switches and promotions keep their promises"
-                (expectCovered coveredWithStandby Moves.firstSeed 16)
-        )
-
-        Layer.slow (
             testCase "a shard that was added after a promotion's cut is swept too" (fun () ->
                 expectSound [ Workers.run Sound (Moves.firstSeed + 61) ])
         )
@@ -206,12 +194,6 @@ let tests =
         Layer.slow (
             testCase "an erasure ends while unlinked brokers audit the standby" (fun () ->
                 expectSound [ Workers.run Sound (Moves.firstSeed + 20) ])
-        )
-
-        Layer.slow (
-            testCase "leases and grace periods are safe when a suspension freezes both clocks" (fun () ->
-                for first, count in List.zip Run.frozenSeeds [ 48; 4 ] do
-                    expectSound (Workers.runWhile _.Violations.IsEmpty Sound first count))
         )
 
         testCase "what leaves the scheduler's thread is noticed"
@@ -258,7 +240,21 @@ let tests =
                     ))
                 "a livelock"
 
-        Layer.slow controls
+        OptIn.long "more seeds, and the controls" [
+            testCase
+                "150 more seeds: every promise holds, and everything happens"
+                (expectCovered covered (firstSeed + 8) 150)
+
+            testCase
+                "16 seeds with a standby: switches and promotions keep their promises"
+                (expectCovered coveredWithStandby Moves.firstSeed 16)
+
+            testCase "leases and grace periods are safe when a suspension freezes both clocks" (fun () ->
+                for first, count in List.zip Run.frozenSeeds [ 48; 4 ] do
+                    expectSound (Workers.runWhile _.Violations.IsEmpty Sound first count))
+
+            controls
+        ]
     ]
 
 /// Command `./test simulate --seeds N [--first SEED] [--control NAME]`, which shrinks the first failed seed. With

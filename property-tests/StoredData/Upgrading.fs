@@ -414,6 +414,14 @@ let tests =
 
         for release in releases do
             Lane.file (on release "file")
-            Lane.postgres (on release "postgres")
-            Lane.s3 (on release "s3")
+
+        // The last release keeps its data objects on S3 here.
+        Lane.postgres (on (List.last releases) "postgres")
+        Lane.s3 (on releases.Head "s3")
+
+        OptIn.long "the other releases on PostgreSQL and S3" [
+            for earlier, later in List.pairwise releases do
+                Lane.postgres (on earlier "postgres")
+                Lane.s3 (on later "s3")
+        ]
     ]

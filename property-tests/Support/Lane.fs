@@ -16,6 +16,9 @@ let file test = testSequencedGroup "File" test
 /// Tests of groups and transactions with real clients.
 let clients test = testSequencedGroup "clients" test
 
+/// Tests that bring their own S3 mock.
+let mock test = testSequencedGroup "mock" test
+
 /// Returns the tests outside the lanes, those in lanes, and the number of lanes.
 let split test =
     let inLanes = Test.toTestCodeList test |> List.filter _.sequenced.IsSynchronousGroup

@@ -60,7 +60,12 @@ let private serve (place: Place) (whole: Parts) (name: string) =
 
                     if isObject name then
                         let bytes = Buffers.ReadOnlySequence whole[name]
-                        do! store.Blobs.PutAsync(name.Substring(name.IndexOf "data/"), bytes, Stores.Helpers.none)
+                        let key = name.Substring(name.IndexOf "data/")
+
+                        let put () =
+                            task { do! store.Blobs.PutAsync(key, bytes, Stores.Helpers.none) }
+
+                        do! Stores.Helpers.patiently put
                         let! restored = fetchAll cluster
                         Expect.equal (offsetsThatAre Right restored) allOffsets "with the object from a backup"
 
@@ -140,7 +145,6 @@ let private survives (store: string) make =
 let tests =
     testList "everywhere" [
         survives "directory" directory
-        Layer.slow (survives "s3" s3)
-        survives "azure" azure
+        OptIn.long "s3 and azure" [ survives "s3" s3; survives "azure" azure ]
         survives "postgres" postgres
     ]

@@ -124,11 +124,14 @@ let tests =
             slow
                 "see no anomaly with tiered storage, skewed servers and asynchronous commits"
                 (expectCovered later ClientRun.firstLaterSeed 60)
-            slow "see no anomaly with tiny memory" (expectCovered archived ClientRun.firstTinySeed 40)
-            slow "notice duplicates with tiny memory if the archive is ignored" needsArchive
-            slow "a failed seed shrinks to its cause" shrinks
 
-            for bug in KnownBugs.all do
-                slow $"notice that {bug.Title}" (fun () -> find bug |> ignore)
+            OptIn.long "tiny memory, and the controls" [
+                testCase "see no anomaly with tiny memory" (expectCovered archived ClientRun.firstTinySeed 40)
+                testCase "notice duplicates with tiny memory if the archive is ignored" needsArchive
+                testCase "a failed seed shrinks to its cause" shrinks
+
+                for bug in KnownBugs.all do
+                    testCase $"notice that {bug.Title}" (fun () -> find bug |> ignore)
+            ]
         ]
     ]
