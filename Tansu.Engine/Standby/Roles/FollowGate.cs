@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
@@ -34,9 +35,11 @@ internal sealed class FollowGate(FollowScope scope)
             await Target.FenceAsync(Source, scope.Options.NowMs, token);
         }
 
-        if (step == FollowStep.Copy && !isFinishing && !_hasRecorded)
+        // A copy of a standby without the record would pass for the standby, so repeat the round after a brief fault.
+        if (step == FollowStep.Copy && !isFinishing && !_hasRecorded
+            && await RecordAsync(token) is StoreUnavailableException { IsFull: false, IsDenial: false } failure)
         {
-            await RecordAsync(token);
+            throw failure;
         }
 
         return step switch
@@ -51,8 +54,8 @@ internal sealed class FollowGate(FollowScope scope)
         };
     }
 
-    /// <summary>Records the pair in both stores, unless they have it. Never fails.</summary>
-    public async Task RecordAsync(CancellationToken token)
+    /// <summary>Records the pair in both stores, unless they have it. Returns the failure, if any.</summary>
+    public async Task<Exception?> RecordAsync(CancellationToken token)
     {
         // A source that is out of space must still be copied, so a failure only postpones the record.
         var recording = scope.SourcePlace is null
@@ -60,6 +63,7 @@ internal sealed class FollowGate(FollowScope scope)
             : PairLocations.WriteAsync(Source, Target, token);
         await recording.Settled();
         _hasRecorded = recording.IsCompletedSuccessfully;
+        return recording.Exception?.InnerException;
     }
 
     /// <summary>Explains a standby of another cluster, which may be the one that the operator wants.</summary>
