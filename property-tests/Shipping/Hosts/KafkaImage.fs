@@ -78,7 +78,7 @@ let private composed =
             start
             for port in 19092 29092 39092; do echo $port | kcat -b 127.0.0.1:$port -P -t orders -p 2; done
             for container in $(podman ps --quiet); do
-                podman healthcheck run $container || ! podman inspect $container | grep -A 20 '"Health' || exit
+                podman healthcheck run $container || (podman inspect $container; false)
             done >&2
             compose logs confluent | grep -o 'tansu mirror'
             compose down >&2
