@@ -148,6 +148,20 @@ let private querySpark (directory: string) (classPath: string) (metricsPort: int
     spark.Finish()
     spark.Log
 
+let private oddTable =
+    """create schema old; create table old."My items" (id int primary key); insert into old."My items" values (1)"""
+
+let private dropTables (database: Database) (worker: Worker) =
+    let topic = "shop.old.My_items"
+    worker.AwaitRows(topic, 1)
+    database.execute "select pg_logical_emit_message(true, 'other', 'not JSON')"
+    database.execute "begin; drop table orders; rollback"
+    database.execute "drop schema old cascade"
+    worker.AwaitRows(topic, 0)
+    worker.AwaitRows("shop.public.orders", 2)
+    database.execute "drop table orders; create table orders (id int primary key); insert into orders values (7)"
+    worker.AwaitRows("shop.public.orders", 1)
+
 let private followGuide () =
     let classPath, iceberg = workerClassPath (), required "ICEBERG_SPARK_CLASSPATH"
     Machine.need "spark"
@@ -155,7 +169,10 @@ let private followGuide () =
     use broker = new FlaggedBroker([ "--lake-url"; $"{scratch.Path}/lake" ])
     use worker = new Worker(scratch.Path, classPath, broker.Process.Bootstrap)
     use database = startPostgres ()
-    worker.Connect database.settings
+    let routing = "{" + guideBlock "json" "\"message." + "}"
+    database.execute (guideBlock "sql" "CREATE FUNCTION")
+    database.execute oddTable
+    worker.Connect(database.settings @ Map.toList (JsonSerializer.Deserialize routing))
     worker.AwaitRows("shop.public.orders", 3)
     database.execute (guideBlock "sql" "UPDATE")
     worker.AwaitRows("shop.public.orders", 2)
@@ -170,10 +187,11 @@ let private followGuide () =
 
     Expect.hasLength (rowsOf output) 2 output
     Expect.equal (rowsOf output) (rowsOf (guideBlock "text" "1")) "the guide's result"
+    dropTables database worker
 
 let tests =
     testList "Debezium" [
-        testCase "the guide leads from PostgreSQL to a query in Spark" followGuide
+        testCase "the guide leads from PostgreSQL to a query in Spark, and empties dropped tables" followGuide
         testCase
             "tables equal PostgreSQL after random changes and kills"
             (equalsSource "postgres" (ignore >> startPostgres))
