@@ -264,7 +264,8 @@ public sealed class ClusterHistory
         if (!restarting.IsCompletedSuccessfully)
         {
             plan = Warn(plan, "Some consumers could not be made to rejoin, and may skip records. Stop them, and run "
-                + $"`tansu group reset-offsets GROUP --topic {name} --at {HistoryRules.momentText(plan.MomentMs)}`.");
+                + $"`tansu group reset-offsets GROUP --topic {name} --at {HistoryRules.momentText(plan.MomentMs)} "
+                + "--execute`.");
         }
 
         return await KeepLateRecordsAsync(replaced, submit, onStep, cancellationToken) is { } kept
