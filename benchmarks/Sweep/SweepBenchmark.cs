@@ -45,13 +45,13 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
         while (results.Count < (isSingle ? 1 : Number("count", 150)))
         {
             var workload = isSingle ? Workload.Default
-                : results.Count % 3 == 2 ? results.MaxBy(static one => one.Score)!.Workload.Neighbour(steps)
+                : IsClimb(results.Count) ? results.MaxBy(static one => one.Score)!.Workload.Neighbour(steps)
                 : Workload.Draw(draws);
             results.Add(await sweep.JudgeAsync(Fixed(workload), results.Count));
         }
 
         Summarize(results);
-        return results.Exists(static one => one.Score > 1) ? 1 : 0;
+        return results.Exists(static one => one.Fails) ? 1 : 0;
     }
 
     public void Dispose()
@@ -62,12 +62,15 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
         }
     }
 
+    private static bool IsClimb(int number) => number % 3 == 2;
+
     private static void Summarize(List<Result> results)
     {
         Console.WriteLine(
-            "\n| Store | Workloads | Failed | Tuned | p50: median, 90th percentile, worst | p99: the same |");
-        Console.WriteLine("|---|---|---|---|---|---|");
-        foreach (var some in results.GroupBy(static one => one.Workload["store"]).OrderBy(static one => one.Key))
+            "\n| Workloads | Count | Tuned | Too slow | Only too much client CPU "
+            + "| p50: median, 90th percentile, worst | p99: the same |");
+        Console.WriteLine("|---|---|---|---|---|---|---|");
+        foreach (var some in results.GroupBy(static one => one.Kind).OrderBy(static one => one.Key))
         {
             string Spread(Func<SweepRun, double> figure)
             {
@@ -76,9 +79,9 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
             }
 
             Console.WriteLine(
-                $"| {some.Key} | {some.Count()} | {some.Count(static one => one.Score > 1)} "
-                + $"| {some.Count(static one => one.IsTuned)} | {Spread(static run => run.P50)} "
-                + $"| {Spread(static run => run.P99)} |");
+                $"| {some.Key} | {some.Count()} | {some.Count(static one => one.Tuned != one.Workload)} "
+                + $"| {some.Count(static one => one.IsSlow)} | {some.Count(static one => one.Fails && !one.IsSlow)} "
+                + $"| {Spread(static run => run.P50)} | {Spread(static run => run.P99)} |");
         }
 
         var worst = results.MaxBy(static one => one.Score)!;
@@ -89,7 +92,7 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
     private async Task<Result> JudgeAsync(Workload workload, int number)
     {
         var (current, run) = (workload, await MeasureAsync(workload));
-        for (var tunings = 0; tunings < MostTunings && SweepRules.Score(current, run) > 1; tunings++)
+        for (var tunings = 0; tunings < MostTunings && SweepRules.Fails(current, run); tunings++)
         {
             if (SweepRules.ClientLimit(current) is not { } limit
                 || run.RecordsPerSecond < 0.8 * Math.Min(limit, SweepRules.Offered(current))
@@ -102,9 +105,9 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
             (current, run) = (tuned, await MeasureAsync(tuned));
         }
 
-        var result = new Result(workload, run, SweepRules.Score(current, run), IsTuned: current != workload);
-        Console.WriteLine($"{number,3} {(result.Score > 1 ? "FAIL" : "ok  ")} {current}: {run}");
-        if (result.Score > 1)
+        var result = new Result(number, workload, current, run);
+        Console.WriteLine($"{number,3} {(result.Fails ? "FAIL" : "ok  ")} {current}: {run}");
+        if (result.Fails)
         {
             Console.WriteLine($"    {Repeat} {workload}");
         }
@@ -119,5 +122,14 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
         return await SweepRun.MeasureAsync(workload, database is null ? null : _postgres.Value.Url(database), window);
     }
 
-    private sealed record Result(Workload Workload, SweepRun Run, double Score, bool IsTuned);
+    private sealed record Result(int Number, Workload Workload, Workload Tuned, SweepRun Run)
+    {
+        public string Kind => IsClimb(Number) ? "Near the worst" : $"Drawn, {Workload["store"]}";
+
+        public double Score => SweepRules.Score(Tuned, Run);
+
+        public bool IsSlow => SweepRules.IsSlow(Tuned, Run);
+
+        public bool Fails => SweepRules.Fails(Tuned, Run);
+    }
 }

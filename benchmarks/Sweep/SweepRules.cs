@@ -13,28 +13,33 @@ internal static partial class SweepRules
     private const double RoundSeconds = 2 * TimedS3.PutMs / 1000;
 
     /// <summary>
-    /// The largest share of a latency bound that a run uses; above 1 it fails. The bounds are 4, 12 and 16 PUTs for
-    /// p50, p99 and end-to-end p99. A window doubles them, and a transaction adds a second for its consumers. A run
-    /// also fails with missing records, or if the clients use more than one core.
+    /// The largest share of a latency bound that a run uses. The bounds are 4, 12 and 16 PUTs for p50, p99 and
+    /// end-to-end p99. A window doubles them, and a transaction adds a second for its consumers.
     /// </summary>
     public static double Score(Workload workload, SweepRun run)
     {
         var putMs = TimedS3.PutMs * (workload.IsIdempotent ? 2 : 1);
         var lingerMs = workload.Number("linger.ms");
         var transactionMs = workload["delivery"] == "transactions" ? 1000 : 0;
-
-        // A sender that waits gets no advice on a fast store. There it only has to beat its limit on a slow one.
-        var enough = workload["store"] == "s3" ? double.MaxValue : workload.Producers / RoundSeconds;
-        var wanted = Math.Min(Offered(workload), enough);
-        var isSlowSender = workload["delivery"] == "sync" && run.RecordsPerSecond < 0.8 * wanted;
         double[] shares =
         [
             run.P50 / ((4 * putMs) + lingerMs), run.P99 / ((12 * putMs) + lingerMs),
             run.EndToEndP99 / ((16 * putMs) + lingerMs + transactionMs),
-            run.Missing > 0 || run.ClientCores > 1 || isSlowSender ? 2 : 0,
         ];
         return shares.Max();
     }
+
+    /// <summary>Whether a run exceeds a latency bound, misses records, or falls short of its rate.</summary>
+    public static bool IsSlow(Workload workload, SweepRun run)
+    {
+        // A sender that waits gets no advice on a fast store. There it only has to beat its limit on a slow one.
+        var enough = workload["store"] == "s3" ? double.MaxValue : workload.Producers / RoundSeconds;
+        var wanted = Math.Min(Offered(workload), enough);
+        return Score(workload, run) > 1 || run.Missing > 0
+            || (workload["delivery"] == "sync" && run.RecordsPerSecond < 0.8 * wanted);
+    }
+
+    public static bool Fails(Workload workload, SweepRun run) => IsSlow(workload, run) || run.ClientCores > 1;
 
     /// <summary>The records per second that all producers try to send.</summary>
     public static double Offered(Workload workload) => workload.RateOfProducer * workload.Producers * workload.Duty;
