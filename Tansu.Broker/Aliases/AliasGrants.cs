@@ -11,6 +11,7 @@ internal sealed class AliasGrants(TimeProvider clock)
     /// <summary>librdkafka asks for Metadata every second while it cannot reach a leader.</summary>
     private const int MostVainAnswers = 3;
 
+    private static readonly TimeSpan ConnectsWithin = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan LeastRepeat = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan MostRepeat = TimeSpan.FromSeconds(5);
 
@@ -30,12 +31,14 @@ internal sealed class AliasGrants(TimeProvider clock)
         }
     }
 
-    /// <summary>Whether a producer of this user sends batches to aliases.</summary>
-    public bool AreUsedBy(string principal)
+    /// <summary>Whether a producer of the same user may be opening or replacing a connection to an alias.</summary>
+    public bool Expects(ConnectionInfo connection)
     {
         lock (_lock)
         {
-            return _producers.Values.Any(producer => producer.UsesAliases && producer.Key.Principal == principal);
+            return _producers.Values.Any(producer => producer.Key.Principal == connection.Principal
+                && ((connection.IsReconnected && producer.UsesAliases)
+                    || (producer.GrewAt is { } at && clock.GetElapsedTime(at) < ConnectsWithin)));
         }
     }
 
@@ -47,7 +50,7 @@ internal sealed class AliasGrants(TimeProvider clock)
             var key = (connection.Principal, producerId);
             if (_producers.TryGetValue(key, out var producer))
             {
-                (producer.HasConnectedAgain, producer.IsUnable) = (true, false);
+                (producer.HasConnectedAgain, producer.IsUnable, producer.GrewAt) = (true, false, clock.GetTimestamp());
             }
             else
             {
@@ -97,6 +100,10 @@ internal sealed class AliasGrants(TimeProvider clock)
                 if (count > 0 && _granted.Sum(static one => one.ExpectedConnections) > connection.SpareConnections())
                 {
                     _granted.Remove(producer);
+                }
+                else
+                {
+                    producer.GrewAt = clock.GetTimestamp();
                 }
             }
 
@@ -150,6 +157,9 @@ internal sealed class AliasGrants(TimeProvider clock)
         public bool UsesAliases { get; set; }
 
         public bool HasConnectedAgain { get; set; }
+
+        /// <summary>The timestamp at which the producer last got more aliases, or added a connection.</summary>
+        public long? GrewAt { get; set; }
 
         /// <summary>Whether the producer was told aliases, and did not reach them.</summary>
         public bool IsUnable { get; set; }

@@ -25,9 +25,9 @@ internal readonly record struct NodeAliases(int Count, bool NeedsOwnHosts)
     /// <summary>Chooses the aliases that a client can use.</summary>
     /// <param name="library">The client's library.</param>
     /// <param name="nodes">The nodes that the client is told.</param>
-    /// <param name="mayHaveTls">Whether the client may compare hosts with a certificate.</param>
+    /// <param name="hasTls">Whether the listener has a certificate, with which the client compares hosts.</param>
     /// <param name="most">The number for a lone node (<c>--node-aliases</c>).</param>
-    public static NodeAliases For(ClientLibrary library, LiveNodes nodes, bool mayHaveTls, int most)
+    public static NodeAliases For(ClientLibrary library, LiveNodes nodes, bool hasTls, int most)
     {
         // Each alias costs the client a thread, so nodes share the number. Few changes of the nodes change their share.
         var count = Math.Max(Math.Min(most, LeastCount), most >> BitOperations.Log2((uint)nodes.Candidates.Length));
@@ -35,7 +35,7 @@ internal readonly record struct NodeAliases(int Count, bool NeedsOwnHosts)
         {
             ClientLibrary.Librdkafka => new(count, NeedsOwnHosts: false),
             ClientLibrary.OldLibrdkafka =>
-                new(Math.Min(count, nodes.All.Min(node => SpellingsOf(node.Host, mayHaveTls))), NeedsOwnHosts: true),
+                new(Math.Min(count, nodes.All.Min(node => SpellingsOf(node.Host, hasTls))), NeedsOwnHosts: true),
             _ => default,
         };
     }
@@ -55,9 +55,9 @@ internal readonly record struct NodeAliases(int Count, bool NeedsOwnHosts)
 
     private static int LettersOf(string host) => IPAddress.TryParse(host, out _) ? 0 : host.Count(char.IsAsciiLetter);
 
-    private static int SpellingsOf(string host, bool mayHaveTls) =>
+    private static int SpellingsOf(string host, bool hasTls) =>
         LettersOf(host) is var letters and >= LeastLetters ? (int)Math.Min(IdsOfNode, Math.Pow(2, letters) - 1)
-        : mayHaveTls ? 0
+        : hasTls ? 0
         : IdsOfNode;
 
     private static string Spell(string host, int variant)

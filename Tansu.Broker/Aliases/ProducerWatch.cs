@@ -20,6 +20,8 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
     /// <summary>Another broker may answer Metadata without aliases, so a redirection is repeated this often.</summary>
     private const int RedirectionPeriods = 3;
 
+    private const int MaxEarlyTopics = 256;
+
     private static readonly TimeSpan AdviceAfter = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new();
@@ -29,6 +31,9 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
 
     /// <summary>The first partitions of this period.</summary>
     private readonly HashSet<(string Topic, int Partition)> _partitions = [];
+
+    /// <summary>The partition counts of the topics that the client asked for before its producer was known.</summary>
+    private readonly Dictionary<string, int> _earlyTopics = [];
     private AliasGrants.Producer? _producer;
     private Redirection? _redirection;
     private ClientFamily? _family;
@@ -77,6 +82,22 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         }
     }
 
+    /// <inheritdoc cref="ProducerWatches.NoteTopics"/>
+    public void NoteTopics(IEnumerable<Topic> topics)
+    {
+        lock (_lock)
+        {
+            foreach (var topic in topics)
+            {
+                _producer?.Topics.Note(topic.Name, topic.PartitionCount);
+                if (_producer is null && _earlyTopics.Count < MaxEarlyTopics)
+                {
+                    _earlyTopics[topic.Name] = topic.PartitionCount;
+                }
+            }
+        }
+    }
+
     /// <summary>Counts a request that begins.</summary>
     /// <returns>The request's number, for <see cref="Leave"/>.</returns>
     public long Enter(RequestContext context)
@@ -121,10 +142,16 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
             }
 
             var layout = LayOut(context, producer, nodes);
-            return watches.Grants.TryGrant(producer, connection, layout.Aliases.Count)
-                && watches.Grants.TryTell(producer)
-                ? layout
-                : null;
+            if (!watches.Grants.TryGrant(producer, connection, layout.Aliases.Count)
+                || !watches.Grants.TryTell(producer))
+            {
+                return null;
+            }
+
+            // Another broker may know more of the topics, and librdkafka closes every alias that a response omits.
+            return producer.Topics.Count > 1 && layout.Aliases.Count > 0
+                ? layout with { Aliases = watches.Usable(context, _library, nodes) }
+                : layout;
         }
     }
 
@@ -147,6 +174,12 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         {
             Forget();
             _producer = _isClosed ? null : watches.Grants.Join(connection, producerId);
+            foreach (var (name, partitionCount) in _earlyTopics)
+            {
+                _producer?.Topics.Note(name, partitionCount);
+            }
+
+            _earlyTopics.Clear();
         }
         else if (_producer.NewestConnectionId != connection.Id)
         {
@@ -168,9 +201,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
 
     private void EndPeriod(RequestContext context, bool hasLoneBatches)
     {
-        // A redirection stays for a second period, in which the batches behind its last refusals arrive.
-        _redirection = _redirection is { TakesTopics: true } ? _redirection : null;
-        _redirection?.TakesTopics = false;
+        _redirection = _redirection?.TryContinue() == true ? _redirection : null;
         var sample = new BatchSample(_batches, _records, _partitions.Count, _sizes.Least, _sizes.Most);
         _takesTurns = _window.HeldPeriods > 0 && hasLoneBatches && sample.Partitions > Pace.Window;
         _spin.EndPeriod(_window.Length, hasQueue: _takesTurns);

@@ -1,10 +1,10 @@
-using System.Net;
 using System.Runtime.CompilerServices;
 using Tansu.Broker.Advice;
 using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
 using Tansu.CommandLine;
+using Tansu.Domain;
 using Tansu.Engine.Nodes;
 
 namespace Tansu.Broker.Aliases;
@@ -35,7 +35,7 @@ internal sealed class ProducerWatches(
     /// <summary>The most aliases of a node; 0 if they are turned off.</summary>
     public int MostAliases => settings.Get(BrokerFlags.NodeAliases);
 
-    /// <summary>Finds the watch for a Produce request; null on a fast store.</summary>
+    /// <summary>Finds the watch for a producer's request; null on a fast store.</summary>
     public ProducerWatch? Of(RequestContext context)
     {
         if (!_watches.TryGetValue(context.Connection, out var watch) && IsStoreSlow())
@@ -49,20 +49,29 @@ internal sealed class ProducerWatches(
     }
 
     /// <summary>
-    /// Delays Metadata once, on a connection that may replace the broken one of an alias. The batches behind the
-    /// request then name the producer, which would otherwise lose its aliases whenever a broker fails.
+    /// Delays Metadata once, on a new connection that may be to an alias. The batches behind the request then identify
+    /// the producer. A response without its aliases would make it close all of them.
     /// </summary>
     public Task UntilProducerKnownAsync(ConnectionInfo connection)
     {
-        if (connection is { IsReconnected: true, MetadataPause: null })
+        if (connection.MetadataPause is null)
         {
             var mayBeAlias = !_watches.TryGetValue(connection, out _)
-                && grants.AreUsedBy(connection.Principal)
+                && grants.Expects(connection)
                 && ClientLibraries.Of(connection.Software) != ClientLibrary.Other;
             connection.MetadataPause = Task.Delay(mayBeAlias ? FirstBatchWithin : default, connection.TimeProvider);
         }
 
         return connection.MetadataPause ?? Task.CompletedTask;
+    }
+
+    /// <summary>Notes the topics that a producer asks for, since their first batches may queue for seconds.</summary>
+    public void NoteTopics(RequestContext context, IEnumerable<Topic> topics)
+    {
+        if (ClientLibraries.Of(context.Connection.Software) != ClientLibrary.Other)
+        {
+            Of(context)?.NoteTopics(topics);
+        }
     }
 
     /// <summary>The layout for a Metadata response; null for the usual leaders.</summary>
@@ -75,13 +84,8 @@ internal sealed class ProducerWatches(
     /// <summary>The aliases that the client of a request could use.</summary>
     public NodeAliases Usable(RequestContext context, ClientLibrary library, LiveNodes nodes)
     {
-        var connection = context.Connection;
-
-        // A balancer may end TLS unseen. Only a socket at an advertised address shows that there is no balancer.
-        var isDirect = nodes.All.Any(node => node.Port == connection.LocalEndpoint?.Port
-            && IPAddress.TryParse(node.Host, out var address) && address.Equals(connection.LocalEndpoint.Address));
-        var encrypts = settings.Listeners.Any(listener => listener.Name == connection.Listener && listener.Encrypts);
-        return NodeAliases.For(library, nodes, mayHaveTls: encrypts || !isDirect, MostAliases);
+        var encrypts = settings.Listeners.Any(one => one.Name == context.Connection.Listener && one.Encrypts);
+        return NodeAliases.For(library, nodes, encrypts, MostAliases);
     }
 
     /// <summary>Whether commits are slow enough for windows to matter.</summary>

@@ -15,9 +15,19 @@ internal sealed class Redirection(bool isByPartition)
     private const int MaxRefused = 1024;
 
     private readonly Dictionary<(TopicId, int), (int Partition, int NextSequence)?> _refused = [];
+    private int _refusedBefore;
+    private bool _takesTopics = true;
 
-    /// <summary>Whether further topics are redirected.</summary>
-    public bool TakesTopics { get; set; } = true;
+    /// <summary>
+    /// Ends a period, and returns whether the redirection continues. It takes further topics while it still finds
+    /// several, and then stays for a period in which the batches behind its last refusals arrive.
+    /// </summary>
+    public bool TryContinue()
+    {
+        var continues = _takesTopics;
+        (_takesTopics, _refusedBefore) = (_refused.Count > _refusedBefore + 1, _refused.Count);
+        return continues;
+    }
 
     /// <summary>
     /// Refuses the first batch of a topic, and the batches that were sent behind it to the same partition. One of these
@@ -27,7 +37,7 @@ internal sealed class Redirection(bool isByPartition)
     {
         var key = (topic, isByPartition ? partition : -1);
         var isKnown = _refused.TryGetValue(key, out var last);
-        if (isKnown ? last == (partition, header.BaseSequence) : TakesTopics && _refused.Count < MaxRefused)
+        if (isKnown ? last == (partition, header.BaseSequence) : _takesTopics && _refused.Count < MaxRefused)
         {
             _refused[key] = (partition, unchecked(header.LastSequence + 1) & int.MaxValue);
             return true;

@@ -30,13 +30,24 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         RequestContext context,
         MetadataRequest request)
     {
-        if (request is { Topics: [_, ..], AllowAutoTopicCreation: true })
+        // Consumers create no topics, unless they are set to.
+        var isOfProducer = request is { Topics: [_, ..], AllowAutoTopicCreation: true };
+        if (isOfProducer)
         {
-            // Producers ask in this way. Consumers create no topics, unless they are set to.
             await watches.UntilProducerKnownAsync(context.Connection);
         }
 
         await topicAccess.RenewCatalogAsync();
+        var wantsAll = request.Topics is null || (context.Version < FirstVersionWithNone && request.Topics.Length == 0);
+        var named = wantsAll ? [] : await FindNamedAsync(context, request);
+        var topics = wantsAll
+            ? topicAccess.Topics(context, Operation.Describe)
+            : named.Select(static one => one.Topic).OfType<Topic>();
+        if (isOfProducer)
+        {
+            watches.NoteTopics(context, topics);
+        }
+
         var nodes = clusterAccess.NodesFor(context);
         var layout = watches.LayoutFor(context, nodes);
 
@@ -51,9 +62,6 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
                 ? topicAccess.AllowedOperations(context, ResourceType.Cluster, name: null)
                 : AuthorizedOperations.NotAsked,
         };
-        var wantsAll = request.Topics is null || (context.Version < FirstVersionWithNone && request.Topics.Length == 0);
-        var named = wantsAll ? [] : await FindNamedAsync(context, request);
-        var topics = wantsAll ? topicAccess.Topics(context, Operation.Describe) : named.Select(static one => one.Topic).OfType<Topic>();
         var shown = topics.Select(topic => Show(context, request, topic, layout));
         if (IsLarge(shown, context.Version, PartitionLeaders.MostForZones(nodes)))
         {

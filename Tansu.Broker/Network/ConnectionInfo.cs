@@ -35,9 +35,6 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>The client's address; never an IPv4 address in the form of an IPv6 one.</summary>
     public IPAddress Address { get; init; } = IPAddress.Loopback;
 
-    /// <summary>The broker's end of the socket, in the form of <see cref="Address"/>; null without a socket.</summary>
-    public IPEndPoint? LocalEndpoint { get; init; }
-
     /// <summary>
     /// The node whose groups, transactions and partitions the client wants listed; null for this broker's. The console
     /// sets it, and so needs no connection to other brokers.

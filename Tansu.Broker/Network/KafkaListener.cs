@@ -159,7 +159,7 @@ public sealed class KafkaListener : IAsyncDisposable
     }
 
     /// <summary>Serves a client, unless its address has or opens too many connections.</summary>
-    internal void Admit(ITransport transport, IPEndPoint client, IPEndPoint local)
+    internal void Admit(ITransport transport, IPEndPoint client)
     {
         var processor = _processor ?? throw new InvalidOperationException("The listener is not accepting.");
         var (address, remote) = (client.Address, client.ToString());
@@ -175,7 +175,7 @@ public sealed class KafkaListener : IAsyncDisposable
         }
         else
         {
-            Serve(transport, address, remote, local, processor);
+            Serve(transport, address, remote, processor);
         }
     }
 
@@ -188,8 +188,7 @@ public sealed class KafkaListener : IAsyncDisposable
         _processor = null;
     }
 
-    private void Serve(
-        ITransport transport, IPAddress address, string remote, IPEndPoint local, IRequestProcessor processor)
+    private void Serve(ITransport transport, IPAddress address, string remote, IRequestProcessor processor)
     {
         try
         {
@@ -197,7 +196,6 @@ public sealed class KafkaListener : IAsyncDisposable
             {
                 Address = address,
                 SpareConnections = () => _resources.SpareConnections(address),
-                LocalEndpoint = local,
                 RequiresLogin = _options.RequiresLogin,
                 TimeProvider = _options.TimeProvider,
             };

@@ -107,9 +107,6 @@ internal sealed class SocketAcceptor(Endpoint endpoint, NetworkOptions options, 
         }
     }
 
-    private void Admit(Socket socket, IPEndPoint client, KafkaListener listener, ReceiverThreads? receivers)
-    {
-        var local = Unmapped((IPEndPoint)socket.LocalEndPoint!);
-        listener.Admit(new SocketTransport(socket, options, receivers), Unmapped(client), local);
-    }
+    private void Admit(Socket socket, IPEndPoint client, KafkaListener listener, ReceiverThreads? receivers) =>
+        listener.Admit(new SocketTransport(socket, options, receivers), Unmapped(client));
 }

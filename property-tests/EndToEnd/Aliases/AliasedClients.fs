@@ -172,37 +172,64 @@ let private reconnecting =
         soon "aliases" (fun () -> told (connect 90) [ metadata; metadata; produce () ] = connections)
         Expect.equal (told (connect 90) [ metadata ]) 1 "a client that sends no batch")
 
+let private storeOn (mock: S3Mock.S3Mock) =
+    ("STORAGE_ENGINE", "s3://test")
+    :: Map.toList (S3Server.environment (mock.Endpoint 0))
+
+/// Writes batches of one record with kcat, and checks that it reads each once. Returns the producer's reports.
+let private roundTrip (common: string list) count =
+    let lines = [ for number in 1..count -> $"{number}:{number}" ]
+    let producing = [ "-P"; "-K:"; "-Xenable.idempotence=true"; "-Xbatch.num.messages=1" ]
+    let withReports = [ "-c"; "exec kcat -vvv \"$@\" 2>&1"; "kcat" ]
+
+    let reports =
+        (shell "sh" (withReports @ common @ producing) (String.concat "\n" lines)).Result
+
+    let read = (shell "kcat" (common @ [ "-C"; "-K:"; "-e"; "-q" ]) "").Result
+    Expect.sequenceEqual (Array.sort (read.TrimEnd().Split '\n')) (List.sort lines) "each record once"
+    reports
+
 /// Has kcat write more batches than one connection carries in time. Debian's kcat has librdkafka 2.0.
 let private kcat name variables (flags: string -> string list) (settings: string -> string list) =
     testCase $"kcat reaches aliases {name}" (fun () ->
         Machine.needClient "kcat"
         use scratch = new Scratch()
         use mock = new S3Mock.S3Mock(S3Mock.ordinary)
-
-        let store =
-            ("STORAGE_ENGINE", "s3://test")
-            :: Map.toList (S3Server.environment (mock.Endpoint 0))
-
-        use broker = new FlaggedBroker(slow @ flags scratch.Path, store @ variables)
+        use broker = new FlaggedBroker(slow @ flags scratch.Path, storeOn mock @ variables)
         let address = broker.Process.Bootstrap.Replace("127.0.0.1", "localhost")
 
         let common =
             [ "-b"; address; "-t"; "t" ]
             @ [ for setting in settings scratch.Path -> $"-X{setting}" ]
 
-        let lines = [ for number in 1..2000 -> $"{number}:{number}" ]
-        let producing = [ "-P"; "-K:"; "-Xenable.idempotence=true"; "-Xbatch.num.messages=1" ]
-        let withReports = [ "-c"; "exec kcat -vvv \"$@\" 2>&1"; "kcat" ]
+        Expect.stringContains (roundTrip common 2000) $"on broker {1001000 + connections - 2}" "the last alias")
 
-        let reports =
-            (shell "sh" (withReports @ common @ producing) (String.concat "\n" lines)).Result
+let private behindTls =
+    testCase "kcat returns to the real node if a load balancer's certificate does not match the aliases" (fun () ->
+        Machine.needClient "kcat"
+        use scratch = new Scratch()
+        use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+        let url = $"tcp://127.0.0.1:{Machine.freePort ()}"
+        use balancer = new StoreGateway.StoreGateway(Uri url)
+        let address = $"127.0.0.1:{balancer.Port}"
+        let flags = [ "--listener-url"; url; "--advertised-listener-url"; $"tcp://{address}" ]
+        use _broker = new FlaggedBroker(slow @ flags, storeOn mock)
+        let certificate = snd (List.head (balancer.TrustIn scratch.Path))
 
-        Expect.stringContains reports $"on broker {1001000 + connections - 2}" "the last alias"
-        let read = (shell "kcat" (common @ [ "-C"; "-K:"; "-e"; "-q" ]) "").Result
-        Expect.sequenceEqual (Array.sort (read.TrimEnd().Split '\n')) (List.sort lines) "each record once")
+        let common = [
+            "-b"
+            address
+            "-t"
+            "t"
+            "-Xsecurity.protocol=ssl"
+            $"-Xssl.ca.location={certificate}"
+        ]
+
+        Expect.stringContains (roundTrip common 200) "SSL handshake failed" "the aliases were tried")
 
 let tests =
     testList "aliases" [
+        behindTls
         transactions
         zones
         reconnecting

@@ -170,7 +170,7 @@ type internal SimulatedAcceptor(owner: Process) =
                         let transport, client = backlog.Dequeue()
 
                         if not (listener.RefuseIfFull(transport, client)) then
-                            listener.Admit(transport, client, IPEndPoint(IPAddress.Loopback, listener.Endpoint.Port))
+                            listener.Admit(transport, client)
             }
 
         member _.Unbind() =

@@ -67,7 +67,7 @@ type private Scene(topic: Topic, nodeCount: int) =
     member _.Warnings = List.ofSeq warnings
     member _.Listed = [ for client in advice.Current() -> client.ClientId ]
 
-    member _.Connect(?software: string, ?spare: int, ?local: string, ?clientId: string) =
+    member _.Connect(?software: string, ?spare: int, ?clientId: string) =
         connections <- connections + 1L
 
         let connection =
@@ -77,12 +77,19 @@ type private Scene(topic: Topic, nodeCount: int) =
                 "",
                 CancellationToken.None,
                 TimeProvider = time,
-                LocalEndpoint = Net.IPEndPoint.Parse(defaultArg local "10.0.0.5:9092"),
                 Software = defaultArg software "librdkafka 2.16.0",
                 SpareConnections = Func<int>(fun () -> defaultArg spare 1000)
             )
 
         RequestContext(connection, 9s, 0, defaultArg clientId "orders")
+
+    member _.Ask(context: RequestContext, asked: Topic) = watches.NoteTopics(context, [ asked ])
+
+    member _.Pauses(context: RequestContext) =
+        not (watches.UntilProducerKnownAsync context.Connection).IsCompleted
+
+    member _.Connections(context: RequestContext) =
+        watches.LayoutFor(context, nodes).Connections
 
     /// Returns the number of aliases in Metadata.
     member _.Told(context: RequestContext) =
@@ -205,16 +212,38 @@ let private granting = [
             let refused = scene.Send(context, load, 1000)
             Expect.equal (refused, scene.Told context, scene.Warnings) (0, 0, []) "refusals, aliases and warnings")
 
-    for software, local, expected in
-        [
-            "librdkafka 2.0.2", "10.0.0.5:9092", (1, 9)
-            "librdkafka 2.0.2", "10.0.0.6:9092", (0, 0)
-            "librdkafka 2.0.2", "10.0.0.5:9093", (0, 0)
-            "librdkafka 2.10.0", "10.0.0.6:9092", (1, 9)
-        ] do
-        sceneTest $"{software} gets {snd expected} aliases of 10.0.0.5:9092 from a socket at {local}" (fun scene ->
-            let context = scene.Connect(software, local = local)
-            Expect.equal (scene.Send(context, wide, 8), scene.Told context) expected "refusals and aliases")
+    sceneTest "an old librdkafka gets aliases of an IP address" (fun scene ->
+        let context = scene.Connect "librdkafka 2.0.2"
+        Expect.equal (scene.Send(context, wide, 8), scene.Told context) (1, 9) "refusals and aliases")
+
+    sceneTest "the first Metadata of a connection waits only while a producer is connecting to aliases" (fun scene ->
+        Expect.isFalse (scene.Pauses(scene.Connect())) "before any alias"
+        let first = scene.Connect()
+        scene.Send(first, wide, 8) |> ignore
+
+        Expect.equal
+            (List.map scene.Pauses [ scene.Connect(); first; scene.Connect java ])
+            [ true; false; false ]
+            "then"
+
+        scene.Time.Advance(TimeSpan.FromSeconds 3.0)
+        Expect.isFalse (scene.Pauses(scene.Connect())) "later")
+
+    deskTest "topics that a producer asks for are laid out before their batches, under the same aliases" (fun desk ->
+        task {
+            for name in [ "a"; "b"; "t" ] do
+                let! _ = desk.Create(name, 18, [])
+                ()
+
+            let find (name: string) = desk.Broker.Topics.Find name
+            let scene = Scene(find "t", 1)
+            let context = scene.Connect()
+            scene.Ask(context, find "a")
+            scene.Send(context, { wide with partitions = 18 }, 8) |> ignore
+            Expect.equal (scene.Connections context, scene.Told context) (6, 32) "a topic from before the first batch"
+            scene.Ask(context, find "b")
+            Expect.equal (scene.Connections context, scene.Told context) (9, 32) "a later topic"
+        })
 
     sceneTest "twelve quiet partitions get aliases" (fun scene ->
         let context = scene.Connect()
@@ -297,7 +326,7 @@ let private granting = [
 
         let last = Int32.MaxValue - 1
         Expect.isTrue (refuses (0, last)) "the first"
-        redirection.TakesTopics <- false
+        Expect.isTrue (redirection.TryContinue()) "a second period"
         Expect.equal (List.map refuses [ 1, 0; 0, 0; 0, 2 ]) [ false; true; true ] "those under way"
         Expect.equal (List.filter refuses [ 0, last; 0, 0; 0, 2; 0, 4 ]) [] "the second try")
 
@@ -310,6 +339,20 @@ let private granting = [
 
         Expect.all [ 0, 0; 1, 0; 0, 1; 1, 1 ] refuses "the first batches, and those behind them"
         Expect.isEmpty (List.filter refuses [ 0, 0; 1, 0; 0, 1; 1, 1; 0, 2 ]) "the second try")
+
+    testCase "a redirection lasts while it finds further partitions" (fun () ->
+        let redirection, topic = Redirection(isByPartition = true), TopicId(Guid.NewGuid())
+
+        let refuses partition =
+            let header = RecordBatchHeader()
+            redirection.Refuses(topic, partition, &header)
+
+        let periods = [
+            for partitions in [ [ 0; 1 ]; [ 2; 3 ]; [ 4; 5 ]; [ 0; 1 ]; [ 6; 7 ] ] ->
+                List.forall refuses partitions, redirection.TryContinue()
+        ]
+
+        Expect.equal periods [ true, true; true, true; true, true; false, true; false, false ] "refuses, continues")
 
     sceneTest "full batches get one warning, and batches of any size get none" (fun scene ->
         scene.Send(scene.Connect java, { wide with bytes = fun number -> 8000 <<< number % 5 }, 80)
