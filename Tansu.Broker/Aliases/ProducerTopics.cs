@@ -21,7 +21,8 @@ internal sealed class ProducerTopics(TimeProvider clock)
     private int _most = int.MaxValue;
     private int _lowerings;
     private int _liftings;
-    private long _loweredAt;
+    private long _changedAt;
+    private bool _wasCrowded;
 
     /// <summary>The number of partitions in all topics.</summary>
     public long Partitions
@@ -47,9 +48,11 @@ internal sealed class ProducerTopics(TimeProvider clock)
         }
     }
 
-    private bool IsSettling => _most < int.MaxValue && clock.GetElapsedTime(_loweredAt) < Settling;
+    private bool IsSettling => _most < int.MaxValue && clock.GetElapsedTime(_changedAt) < Settling;
 
-    /// <summary>Notes a topic that the producer writes to.</summary>
+    private bool IsOnProbation => clock.GetElapsedTime(_changedAt) < Pace.probation(_liftings);
+
+    /// <summary>Notes a topic that the producer writes to or asks for.</summary>
     public void Note(string name, int partitionCount)
     {
         lock (_lock)
@@ -81,15 +84,20 @@ internal sealed class ProducerTopics(TimeProvider clock)
     }
 
     /// <summary>Halves the connections, unless the producer is still moving or has only one.</summary>
-    /// <returns>The number of lowerings so far.</returns>
-    public int Lower(int connections)
+    /// <returns>The number of lowerings so far; null if the producer has recently needed its connections.</returns>
+    public int? Lower(int connections)
     {
         lock (_lock)
         {
+            if (_wasCrowded && _most == int.MaxValue && IsOnProbation)
+            {
+                return null;
+            }
+
             if (!IsSettling && connections > 1)
             {
                 _most = connections / 2;
-                _loweredAt = clock.GetTimestamp();
+                _changedAt = clock.GetTimestamp();
                 _lowerings++;
             }
 
@@ -98,13 +106,14 @@ internal sealed class ProducerTopics(TimeProvider clock)
     }
 
     /// <summary>Lifts a limit whose time is over. False if a limit remains.</summary>
-    public bool TryLift()
+    /// <param name="isCrowded">Whether records wait so long that the limit ends at once.</param>
+    public bool TryLift(bool isCrowded)
     {
         lock (_lock)
         {
-            if (_most < int.MaxValue && clock.GetElapsedTime(_loweredAt) >= Pace.probation(_liftings))
+            if (_most < int.MaxValue && (isCrowded || !IsOnProbation))
             {
-                _most = int.MaxValue;
+                (_most, _changedAt, _wasCrowded) = (int.MaxValue, clock.GetTimestamp(), isCrowded);
                 _liftings++;
             }
 

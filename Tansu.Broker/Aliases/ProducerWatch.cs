@@ -294,13 +294,13 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
             }
         }
 
-        if (_spin.SpinningPeriods < SpinningPeriods || !watches.Grants.HasAliases(producer))
+        if (_spin.SpinningPeriods < SpinningPeriods || !watches.Grants.HasAliases(producer)
+            || producer.Topics.Lower(layout.Connections) is not { } lowering)
         {
             return false;
         }
 
         // Each spinning connection redirects once, since the producer asks only for the topics that are refused.
-        var lowering = producer.Topics.Lower(layout.Connections);
         if (lowering != _lowering && _redirection is null)
         {
             _lowering = lowering;
@@ -321,7 +321,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         // The move delays some records, which pays only if the partitions would get more connections.
         var nodes = watches.NodesFor(context);
         if (!Pace.gainsFromAliases(sample, producer.Topics.Partitions / nodes.Candidates.Length)
-            || !producer.Topics.TryLift())
+            || !producer.Topics.TryLift(isCrowded: sample.Partitions >= Pace.CrowdedPartitions))
         {
             return null;
         }

@@ -99,7 +99,7 @@ module Pace =
     let breaksRhythm (request: int64) =
         (uint64 request * uint64 request * 0x9E3779B97F4A7C15UL) >>> 61 = 0UL
 
-    /// The time for which a producer keeps fewer connections. Each relapse doubles it, since a move delays records.
+    /// The time for which a producer keeps fewer or regained connections. It doubles, since each move delays records.
     let probation (relapses: int) =
         TimeSpan.FromMinutes(float (5 <<< min relapses 6))
 

@@ -385,13 +385,24 @@ let private takingBack = [
         Expect.equal (scene.Stream(alias, steady, 1000), scene.Told alias) (3, 0) "moves to 5, 2 and 1 connections"
         Expect.isMatch (List.exactlyOne scene.Warnings) "wasting CPU.*linger.ms=200" "the warning")
 
-    sceneTest "aliases come back after five minutes, if the window is full" (fun scene ->
-        let alias = aliasOf scene
+    sceneTest "aliases come back after five minutes, if a few partitions fill the window" (fun scene ->
+        let alias, few = aliasOf scene, { wide with partitions = 12 }
         scene.Stream(alias, steady, 70) |> ignore
-        Expect.equal (scene.Send(alias, wide, 200), scene.Told alias) (0, 4) "at first"
+        Expect.equal (scene.Send(alias, few, 200), scene.Told alias) (0, 4) "at first"
         scene.Time.Advance(TimeSpan.FromMinutes 5.0)
-        Expect.isGreaterThan (scene.Send(alias, wide, 40)) 0 "refusals"
+        Expect.isGreaterThan (scene.Send(alias, few, 40)) 0 "refusals"
         Expect.equal (scene.Told alias) 9 "later")
+
+    sceneTest "aliases come back at once if many partitions queue, and then stay for ten minutes" (fun scene ->
+        let alias = aliasOf scene
+        scene.Stream(alias, steady, 1000) |> ignore
+        Expect.equal (scene.Connections alias) 1 "after spinning"
+        Expect.isGreaterThan (scene.Send(alias, wide, 16)) 0 "refusals"
+        Expect.equal (scene.Connections alias) 10 "with a wider load"
+        scene.Stream(alias, steady, 5900) |> ignore
+        Expect.equal (scene.Connections alias) 10 "after spinning for 590 s"
+        scene.Stream(alias, steady, 200) |> ignore
+        Expect.isLessThan (scene.Connections alias) 10 "later")
 
     for name, flow in
         [
