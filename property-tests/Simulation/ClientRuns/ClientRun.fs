@@ -108,7 +108,10 @@ let private live (bed: Testbed) () =
 /// range error that does reach a request fails the run as a logged error.
 let private isBug (thrown: exn) =
     Harness.isBug thrown
-    && not (System.Environment.StackTrace.Contains "S3Entries.CheckRange")
+    && not (
+        thrown :? System.ArgumentOutOfRangeException
+        && System.Environment.StackTrace.Contains "S3Entries.ReadPayloadAsync"
+    )
 
 let run (isTold: bool) (trial: Trial) =
     let plan, parts, random = Trial.plan (drawOf trial.Seed) Plan.parts trial
