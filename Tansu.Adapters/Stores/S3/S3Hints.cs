@@ -230,10 +230,15 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
         client.Notice($"Log {logName}: {keys.Hint} {finding}; it has been rebuilt from the store's contents.");
         var put = await client.ReplaceAsync(keys.Hint, eTag, hint.Encode(), cancellationToken).ConfigureAwait(false);
         cancellationToken.ThrowIfCancellationRequested();
+        if (put.IsDone)
+        {
+            return new S3HintVersion(hint, put.ETag, client.StoreTime);
+        }
 
-        // A faster broker has rebuilt the hint from the same objects, and the next read finds it.
-        return put.IsDone
-            ? new S3HintVersion(hint, put.ETag, client.StoreTime)
+        // A faster broker may have written the hint. That must not fail the caller, since a withdrawal never retries.
+        var found = await GetAsync(cancellationToken).ConfigureAwait(false);
+        return found is not null && S3Hint.Decode(found.Bytes) is { } other
+            ? new S3HintVersion(other, found.ETag, found.LastModified)
             : throw S3Errors.Unavailable($"Writing {keys.Hint}", client.Settings, put.Error!);
     }
 

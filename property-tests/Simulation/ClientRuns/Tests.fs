@@ -113,6 +113,11 @@ let tests =
                     && plan.BrokerCount > 1
                     && plan.Injected.Length = 1))
 
+            slow "withdraw an entry although another broker rebuilds the hint first" (fun () ->
+                let outcomes = Workers.runSeeds _.Violations.IsEmpty "Sound" [ 1101005654 ]
+                expectSound outcomes
+                Expect.isTrue (outcomes.Head.Counts.ContainsKey "withdrawn entries") "a withdrawal")
+
             slow "see no anomaly in seeds that have found bugs" (fun () ->
                 [
                     for offset in [ 469; 1781; 2553; 2578; 3627; 3678; 5727; 5837; 6889; 14760; 24679; 26391 ] ->
