@@ -14,11 +14,15 @@ internal sealed class BatchOrder
     private const int MaxGaps = 4096;
     private const int MaxTopicNameLength = 249;
 
+    /// <summary>Clients retry at least once a second, so a real gap is reported between these times.</summary>
+    private const long OvertakingMs = 1000, DisorderMs = 10_000;
+
     private readonly Dictionary<Key, Gap> _gaps = [];
 
     /// <summary>The number of missing batches beyond <see cref="MaxGaps"/>.</summary>
     private int _untracked;
     private bool _hasUnknownGap;
+    private long _disorderSinceMs;
 
     /// <summary>Notes the batches of a request before its handler sees them.</summary>
     /// <exception cref="KafkaFormatException">Too many batches are missing, so the connection must close.</exception>
@@ -92,6 +96,19 @@ internal sealed class BatchOrder
         lock (_gaps)
         {
             _gaps.Remove(key);
+        }
+    }
+
+    /// <summary>
+    /// Notes a batch that is out of order. True at first, when it may only have overtaken its predecessor. The Java
+    /// producer sends to a new leader while the old one is still committing, and retries only after that commit.
+    /// </summary>
+    public bool MayHaveOvertaken(long nowMs)
+    {
+        lock (_gaps)
+        {
+            _disorderSinceMs = nowMs - _disorderSinceMs is < 0 or >= DisorderMs ? nowMs : _disorderSinceMs;
+            return nowMs - _disorderSinceMs < OvertakingMs;
         }
     }
 

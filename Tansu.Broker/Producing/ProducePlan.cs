@@ -543,6 +543,12 @@ internal sealed class ProducePlan(
             _isCatalogOld = true;
             Refuse(answer, UnknownTopic, null);
         }
+        else if (reply.refusal.IsOutOfOrderSequence && batch.IsTransactional && recordAccess.MayLeadersMove
+            && context.Connection.Batches.MayHaveOvertaken(recordAccess.NowMs))
+        {
+            // Without a transaction, the producer recovers from the usual error by itself.
+            Refuse(answer, ErrorCode.NotEnoughReplicas, "The producer's previous batch may be in flight; retry.");
+        }
         else
         {
             // A client repeats so old a batch only if it has gone on at a new leader. Otherwise the client is wrong.

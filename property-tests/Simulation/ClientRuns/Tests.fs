@@ -118,6 +118,9 @@ let tests =
                 expectSound outcomes
                 Expect.isTrue (outcomes.Head.Counts.ContainsKey "withdrawn entries") "a withdrawal")
 
+            slow "keep a transaction whose batch overtakes another at a new leader" (fun () ->
+                expectSound (Workers.runSeeds _.Violations.IsEmpty "Sound" [ 1102005133 ]))
+
             slow "see no anomaly in seeds that have found bugs" (fun () ->
                 [
                     for offset in [ 469; 1781; 2553; 2578; 3627; 3678; 5727; 5837; 6889; 14760; 24679; 26391 ] ->

@@ -79,6 +79,29 @@ let private acrossBrokers = [
             do! expect other id [ 1, accepted ]
         })
 
+    scene "a gap in a transaction is retriable for a second, if leaders can move" (fun space clock desk ->
+        task {
+            let producer = Transactor("orders", false)
+            do! producer.Initialize desk
+            let! _ = producer.Produce(desk, "t", [ 0, "first" ])
+
+            let send (steps: (int64 * int * ErrorCode) list) : Task =
+                task {
+                    for passedMs, sequence, error in steps do
+                        clock.Pass passedMs
+                        let batches = [ 0, transactionalBatch producer.Id producer.Epoch sequence "later" ]
+                        let! response = desk.Ask<_, ProduceResponse>(produceRequest "orders" "t" batches, 9)
+                        Expect.equal response.Responses[0].PartitionResponses[0].ErrorCode error $"sequence {sequence}"
+                }
+
+            do! send [ 0L, 2, outOfOrder ]
+            use! _other = openDesk space 9093 1
+            let! _ = desk.Create("seen", 1, [])
+            do! send [ 0L, 2, retry; 0L, 1, accepted; 0L, 2, accepted ]
+            do! send [ 10_000L, 9, retry; 999L, 9, retry; 1L, 9, outOfOrder ]
+            do! send [ -5_000L, 8, retry; 1_000L, 8, outOfOrder ]
+        })
+
     scene "a broker that has run for days still issues young ids" (fun _ clock desk ->
         task {
             let! _ = newId desk
