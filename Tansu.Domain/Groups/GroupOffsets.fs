@@ -134,7 +134,8 @@ module GroupOffsets =
             ValueSome InvalidProducerEpoch
         elif
             commit.Number <= known.Ended
-            || (not known.Offsets.IsEmpty && commit.Number <> known.Number)
+            || (not known.Offsets.IsEmpty
+                && (commit.Number <> known.Number || commit.ProducerEpoch <> known.Epoch))
         then
             ValueSome TransactionEnded
         elif memberProblem.IsNone && isOvertaken known commit then

@@ -292,6 +292,9 @@ module Partition =
             | ValueSome producer when batch.ProducerEpoch > producer.Epoch ->
                 if transactionProblem.IsSome then
                     refuse transactionProblem.Value
+                elif partition.OpenTransactions.ContainsKey batch.ProducerId then
+                    // A rollback of the store has reused the number of a hanging transaction.
+                    refuse InvalidTransactionState
                 elif batch.BaseSequence = 0 then
                     accept ()
                 else

@@ -38,7 +38,7 @@ internal sealed class TransactionWatch
     /// Transactions that are open in a partition or group, but not at their transactional id, as far as this broker
     /// knows. The value is when that was found, or when the logs were last read because of it.
     /// </summary>
-    private Dictionary<(long ProducerId, long Number), long> _unknown = [];
+    private Dictionary<TransactionPart, long> _unknown = [];
 
     /// <summary>The sum of all skipped time, in ticks of the clock's timestamps.</summary>
     private long _skippedTicks;
@@ -149,7 +149,7 @@ internal sealed class TransactionWatch
     /// <summary>
     /// Reads the logs if a transaction has been open for some time and its transactional id is unknown. The broker that
     /// served that id may be gone, and no other may ever read its log. Then read_committed consumers of other shards
-    /// would wait for ever.
+    /// would wait for ever. Ends the transactions that remain unknown.
     /// </summary>
     private async Task LearnAsync()
     {
@@ -167,61 +167,45 @@ internal sealed class TransactionWatch
         }
 
         var now = _options.TimeProvider.GetTimestamp();
-        var isLate = false;
-        var unknown = new Dictionary<(long ProducerId, long Number), long>();
-        foreach (var one in OpenAndUnknown())
+        var late = new HashSet<TransactionPart>();
+        var unknown = new Dictionary<TransactionPart, long>();
+        foreach (var one in HangingTransactions.find(States()))
         {
             var since = _unknown.GetValueOrDefault(one, now);
-            var isLongSince = _options.TimeProvider.GetElapsedTime(since, now) >= _options.ForeignDelay;
-            isLate |= isLongSince;
-            unknown[one] = isLongSince ? now : since;
+            var isLate = _options.TimeProvider.GetElapsedTime(since, now) >= _options.ForeignDelay && late.Add(one);
+            unknown[one] = isLate ? now : since;
         }
 
         _unknown = unknown;
-        for (var shard = 0; isLate && shard < _shards.Count; shard++)
+
+        // The first round shows that no coordinator has the transaction. The second reads the markers that one wrote.
+        for (var round = 0; round < 2 && late.Count > 0; round++)
         {
-            await (_shards[shard].IsRead ? _shards[shard].CatchUpAsync(_options.StoreTimeout) : Task.CompletedTask);
+            foreach (var shard in _shards.Where(static shard => shard.IsRead).ToList())
+            {
+                await shard.CatchUpAsync(_options.StoreTimeout);
+            }
+
+            late.IntersectWith(HangingTransactions.find(States()));
+        }
+
+        foreach (var part in late.OrderBy(static part => part.PartProducerId))
+        {
+            await EndHangingAsync(part);
         }
     }
 
-    private HashSet<(long ProducerId, long Number)> OpenAndUnknown()
+    private ShardState[] States() => [.. _shards.Select(static shard => shard.Current.State)];
+
+    private async Task EndHangingAsync(TransactionPart part)
     {
-        var open = new HashSet<(long ProducerId, long Number)>();
-        for (var shard = 0; shard < _shards.Count; shard++)
-        {
-            var state = _shards[shard].Current.State;
-            foreach (var (_, partition) in state.Partitions)
-            {
-                foreach (var (producerId, transaction) in partition.OpenTransactions)
-                {
-                    open.Add((producerId, transaction.Number));
-                }
-            }
-
-            foreach (var (_, group) in state.Groups)
-            {
-                foreach (var (producerId, transaction) in group.Transactions)
-                {
-                    if (!transaction.Offsets.IsEmpty)
-                    {
-                        open.Add((producerId, transaction.Number));
-                    }
-                }
-            }
-        }
-
-        for (var shard = 0; open.Count > 0 && shard < _shards.Count; shard++)
-        {
-            foreach (var (_, transaction) in _shards[shard].Current.State.Transactions)
-            {
-                if (TransactionModule.isOngoing(transaction) || TransactionModule.isPrepared(transaction))
-                {
-                    open.Remove((transaction.ProducerId, transaction.Number));
-                }
-            }
-        }
-
-        return open;
+        var (shard, isCommit) = (_shards[part.PartShard], HangingTransactions.hasCommitted(States(), part));
+        var batch = MarkerBatch.Of(part.PartProducerId, part.PartEpoch, isCommit, shard.NowMs);
+        var markers = HangingTransactions.markers(shard.Current.State, part, isCommit, batch.Marker);
+        await shard.SubmitAsync(ShardCommand.NewWriteMarkers(markers), batch.Payload, _options.StoreTimeout);
+        _options.OnNotice?.Invoke(
+            $"{(isCommit ? "committed" : "aborted")} a hanging transaction of producer {part.PartProducerId} in shard "
+            + $"{part.PartShard}, because no coordinator would end it; the store may have lost commits");
     }
 
     private void Look(int shard, long now, Dictionary<string, Seen> seen)

@@ -66,6 +66,7 @@ let tests =
         Transacting.tests
         PartialFetches.tests
         TransactionFencing.tests
+        TransactionRemnants.tests
         TransactionLooking.tests
         TransactionStress.tests
         TransactionTrips.tests

@@ -78,6 +78,10 @@ type internal Node(bed: Testbed, number: int) =
         if text.StartsWith "Deleted the unacknowledged entry" then
             bed.Findings.Count "withdrawn entries"
 
+        // The repair must not hide other causes.
+        if text.Contains "a hanging transaction" && not bed.Store.HasRolledBack then
+            bed.Findings.Violation $"{host} has {text}"
+
     let skew =
         TimeSpan.FromMilliseconds(
             if has ClockSkew then

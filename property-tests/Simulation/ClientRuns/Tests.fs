@@ -114,12 +114,15 @@ let tests =
                     && plan.Injected.Length = 1))
 
             slow "withdraw an entry although another broker rebuilds the hint first" (fun () ->
-                let outcomes = Workers.runSeeds _.Violations.IsEmpty "Sound" [ 1101005654 ]
+                let outcomes = [ Workers.run Sound 1101005654 ]
                 expectSound outcomes
                 Expect.isTrue (outcomes.Head.Counts.ContainsKey "withdrawn entries") "a withdrawal")
 
             slow "keep a transaction whose batch overtakes another at a new leader" (fun () ->
-                expectSound (Workers.runSeeds _.Violations.IsEmpty "Sound" [ 1102005133 ]))
+                expectSound [ Workers.run Sound 1102005133 ])
+
+            slow "read past a transaction whose beginning the store has lost" (fun () ->
+                expectSound [ Workers.run Sound 1103007068 ])
 
             slow "see no anomaly in seeds that have found bugs" (fun () ->
                 [
