@@ -22,6 +22,7 @@ internal sealed class BatchOrder
     /// <summary>The number of missing batches beyond <see cref="MaxGaps"/>.</summary>
     private int _untracked;
     private bool _hasUnknownGap;
+    private Key? _disordered;
     private long _disorderSinceMs;
 
     /// <summary>Notes the batches of a request before its handler sees them.</summary>
@@ -103,12 +104,25 @@ internal sealed class BatchOrder
     /// Notes a batch that is out of order. True at first, when it may only have overtaken its predecessor. The Java
     /// producer sends to a new leader while the old one is still committing, and retries only after that commit.
     /// </summary>
-    public bool MayHaveOvertaken(long nowMs)
+    public bool MayHaveOvertaken(in Key key, long nowMs)
     {
         lock (_gaps)
         {
-            _disorderSinceMs = nowMs - _disorderSinceMs is < 0 or >= DisorderMs ? nowMs : _disorderSinceMs;
+            if (_disordered is null || nowMs - _disorderSinceMs is < 0 or >= DisorderMs)
+            {
+                (_disordered, _disorderSinceMs) = (key, nowMs);
+            }
+
             return nowMs - _disorderSinceMs < OvertakingMs;
+        }
+    }
+
+    /// <summary>Notes that a transactional batch was in order, so that the next leader move counts as new.</summary>
+    public void NoteInOrder(in Key key)
+    {
+        lock (_gaps)
+        {
+            _disordered = _disordered == key ? null : _disordered;
         }
     }
 

@@ -537,6 +537,10 @@ internal sealed class ProducePlan(
             recordAccess.Produced.Add(batch.LastOffsetDelta + 1L, batch.Records.Length);
             answer.BaseOffset = reply.baseOffset;
             answer.LogStartOffset = reply.logStartOffset;
+            if (batch.IsTransactional)
+            {
+                context.Connection.Batches.NoteInOrder(KeyOf(batch));
+            }
         }
         else if (reply.refusal!.IsUnknownTopicId)
         {
@@ -544,7 +548,7 @@ internal sealed class ProducePlan(
             Refuse(answer, UnknownTopic, null);
         }
         else if (reply.refusal.IsOutOfOrderSequence && batch.IsTransactional && recordAccess.MayLeadersMove
-            && context.Connection.Batches.MayHaveOvertaken(recordAccess.NowMs))
+            && context.Connection.Batches.MayHaveOvertaken(KeyOf(batch), recordAccess.NowMs))
         {
             // Without a transaction, the producer recovers from the usual error by itself.
             Refuse(answer, ErrorCode.NotEnoughReplicas, "The producer's previous batch may be in flight; retry.");

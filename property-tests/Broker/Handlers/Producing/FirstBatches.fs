@@ -98,7 +98,7 @@ let private acrossBrokers = [
             use! _other = openDesk space 9093 1
             let! _ = desk.Create("seen", 1, [])
             do! send [ 0L, 2, retry; 0L, 1, accepted; 0L, 2, accepted ]
-            do! send [ 10_000L, 9, retry; 999L, 9, retry; 1L, 9, outOfOrder ]
+            do! send [ 2_000L, 9, retry; 999L, 9, retry; 1L, 9, outOfOrder; 10_000L, 7, retry ]
             do! send [ -5_000L, 8, retry; 1_000L, 8, outOfOrder ]
         })
 
