@@ -65,6 +65,12 @@ internal sealed class ProduceWindow(TimeProvider clock)
     /// <summary>The moving average of the time that a request takes.</summary>
     public TimeSpan Latency { get; private set; }
 
+    /// <summary>Whether a request is waiting for its response.</summary>
+    public bool IsBusy => _next != _oldest;
+
+    /// <summary>Whether this period is long enough to be judged.</summary>
+    public bool IsPeriodOver => Requests >= LeastRequests && clock.GetElapsedTime(_periodAt) >= LeastPeriod;
+
     /// <summary>Counts a request that begins.</summary>
     /// <param name="hasQueued">Whether the request has waited in the client, even if it is not prompt.</param>
     /// <returns>The request's number, for <see cref="Leave"/>.</returns>
@@ -117,21 +123,17 @@ internal sealed class ProduceWindow(TimeProvider clock)
         _oldest += answered;
     }
 
-    /// <summary>Judges the period and begins the next one. False if the period is still too short.</summary>
-    public bool TryEndPeriod()
+    /// <summary>Judges the period and begins the next one.</summary>
+    /// <param name="nodes">The number of nodes at which the producer may wait in turn.</param>
+    public void EndPeriod(int nodes)
     {
-        if (Requests < LeastRequests || (clock.GetElapsedTime(_periodAt) is var length && length < LeastPeriod))
-        {
-            return false;
-        }
-
+        var length = clock.GetElapsedTime(_periodAt);
         var isHeld = !_isLarger && _waits >= LeastWaits && _waited >= length / 2;
         (HeldPeriods, HeldFor) = isHeld ? (HeldPeriods + 1, HeldFor + length) : (0, TimeSpan.Zero);
-        var isWaiting = isHeld || (!_isLarger && Pace.isWaiting(Requests, _prompt, _busy, length));
+        var isWaiting = isHeld || (!_isLarger && Pace.isWaiting(nodes, Requests, _prompt, _busy, length));
         WaitingFor = isWaiting ? WaitingFor + length : TimeSpan.Zero;
         (Length, Depth) = (length, isHeld ? Size : _mostInFlight);
         (_busy, _prompt, _mostInFlight) = (TimeSpan.Zero, 0, 0);
         (_periodAt, _waited, _waits, Requests) = (clock.GetTimestamp(), TimeSpan.Zero, 0, 0);
-        return true;
     }
 }

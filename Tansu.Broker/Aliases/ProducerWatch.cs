@@ -41,6 +41,9 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
     private bool _takesTurns;
     private Topic? _lastTopic;
 
+    /// <summary>Whether the connection has never had two records in flight.</summary>
+    private bool _isOneByOne = true;
+
     /// <summary>The largest batch of the request that is being judged.</summary>
     private int _batchBytes;
 
@@ -106,12 +109,14 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         {
             // kafka-python is slow to send. But it does not linger, so its batches are full only if records queue.
             _family ??= ClientFamilies.Of(context);
-            var request = _window.Enter(hasQueued: _family == ClientFamily.KafkaPython);
+            _isOneByOne &= !_window.IsBusy && _records <= _window.Requests + 1;
+            var request = _window.Enter(hasQueued: _family == ClientFamily.KafkaPython && !_isOneByOne);
             _spin.Enter(request);
             (_sizes, _batchBytes) = ((Math.Min(_sizes.Least, _batchBytes), Math.Max(_sizes.Most, _batchBytes)), 0);
             var hasLoneBatches = _batches <= _window.Requests;
-            if (_window.TryEndPeriod())
+            if (_window.IsPeriodOver)
             {
+                _window.EndPeriod(_isOneByOne ? Math.Max(1, watches.NodesFor(context).Candidates.Length) : 1);
                 EndPeriod(context, hasLoneBatches);
             }
 

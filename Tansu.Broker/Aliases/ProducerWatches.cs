@@ -68,7 +68,7 @@ internal sealed class ProducerWatches(
     /// <summary>Notes the topics that a producer asks for, since their first batches may queue for seconds.</summary>
     public void NoteTopics(RequestContext context, IEnumerable<Topic> topics)
     {
-        if (ClientLibraries.Of(context.Connection.Software) != ClientLibrary.Other)
+        if (!_isStoreFast && ClientLibraries.Of(context.Connection.Software) != ClientLibrary.Other)
         {
             Of(context)?.NoteTopics(topics);
         }

@@ -106,9 +106,13 @@ module Pace =
     /// Whether a request follows a response so soon that the client has probably waited for it.
     let isPrompt (pause: TimeSpan) (latency: TimeSpan) = pause.Ticks <= latency.Ticks / 4L
 
-    /// Whether a client spends a period waiting for responses, and sends only when it gets one.
-    let isWaiting (requests: int) (prompt: int) (busy: TimeSpan) (period: TimeSpan) =
-        4 * prompt >= 3 * requests && 4L * busy.Ticks >= 3L * period.Ticks
+    /// Whether a client spends a period waiting for responses, and sends only when it gets one. If it waits at
+    /// several nodes in turn, each sees only its share, which chance may halve.
+    let isWaiting (nodes: int) (requests: int) (prompt: int) (busy: TimeSpan) (period: TimeSpan) =
+        let scale = 4L * (2L * int64 nodes - 1L)
+
+        scale * int64 prompt >= 3L * int64 requests
+        && scale * busy.Ticks >= 3L * period.Ticks
 
     /// Whether a client sends each record alone.
     let areSingle (sample: BatchSample) = sample.Records = int64 sample.Batches

@@ -455,6 +455,22 @@ let private advising = [
         scene.Stream(scene.Connect java, { full with count = 1 }, 100) |> ignore
         Expect.isMatch (List.exactlyOne scene.Warnings) "waits for each record.*Celery" "the warning")
 
+    for name, nodes, firstCount, pauses, warnings in
+        [
+            "waits at three nodes in turn", 3, 1, [ 0; 200; 400 ], 1
+            "pauses between records for one node", 1, 1, [ 0; 200; 400 ], 0
+            "sends to three nodes by a timer", 3, 1, [ 50; 200; 350 ], 0
+            "has once sent two records together", 3, 2, [ 0; 200; 400 ], 0
+        ] do
+        layoutTest (64, nodes) $"a producer that {name} gets {warnings} warnings about waiting" (fun scene ->
+            let context = scene.Connect java
+            scene.Stream(context, { steady with count = firstCount }, 1) |> ignore
+
+            for pauseMs in List.concat (List.replicate 20 pauses) do
+                scene.Stream(context, { steady with count = 1; pauseMs = pauseMs }, 1) |> ignore
+
+            Expect.hasLength scene.Warnings warnings "warnings")
+
     sceneTest "kafka-python gets a warning even if it is slow to send its full batches" (fun scene ->
         for clientId in [ "orders"; "kafka-python-producer-1" ] do
             scene.Stream(scene.Connect(unnamed, clientId = clientId), { full with pauseMs = 28 }, 100)
