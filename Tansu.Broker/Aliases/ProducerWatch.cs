@@ -44,6 +44,9 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
     /// <summary>Whether the connection has never had two records in flight.</summary>
     private bool _isOneByOne = true;
 
+    /// <summary>Whether a batch has had enough records to make librdkafka spin.</summary>
+    private bool _maySpin;
+
     /// <summary>The largest batch of the request that is being judged.</summary>
     private int _batchBytes;
 
@@ -56,7 +59,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
     private int _lowering;
 
     /// <summary>Notes a valid batch. True if the batch is to be refused with NOT_LEADER_OR_FOLLOWER.</summary>
-    public bool Redirects(Topic topic, int partition, in RecordBatchHeader header)
+    public bool Redirects(RequestContext context, Topic topic, int partition, in RecordBatchHeader header)
     {
         lock (_lock)
         {
@@ -79,6 +82,16 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
             if (_partitions.Count < Pace.CrowdedPartitions)
             {
                 _partitions.Add((topic.Name, partition));
+            }
+
+            if (!_maySpin && _producer is not null && header.LastOffsetDelta + 1L >= Pace.Window)
+            {
+                // Spinning threads can starve a machine so badly that no period ends, so this waits for none.
+                _maySpin = true;
+                if (_producer.Topics.Partitions > 1 && TryUseFewerNodes(context, _producer))
+                {
+                    _redirection ??= NewRedirection(_producer);
+                }
             }
 
             return _redirection?.Refuses(topic.Id, partition, header) ?? false;
@@ -283,22 +296,29 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
         return producer.Topics.LayOut(usable, nodes, producer.Key.Id);
     }
 
+    /// <summary>Grants a layout if the partitions are too few for all nodes. True if any must move.</summary>
+    private bool TryUseFewerNodes(RequestContext context, AliasGrants.Producer producer)
+    {
+        var layout = LayOut(context, producer, watches.NodesFor(context));
+        var isNew = !watches.Grants.HasAliases(producer);
+        return watches.MostAliases > 0
+            && watches.IsStoreSlow()
+            && layout.Connections < layout.Nodes.Length
+            && watches.Grants.TryGrant(producer, connection, layout.Aliases.Count)
+            && (isNew || !SharesConnection(layout));
+    }
+
     /// <summary>Moves a spinning producer to fewer connections. False if it has none to lose.</summary>
     private bool Gather(RequestContext context, AliasGrants.Producer producer)
     {
-        var layout = LayOut(context, producer, watches.NodesFor(context));
-        if (layout.Connections < layout.Nodes.Length && _spin.SpinningPeriods % RedirectionPeriods == 1)
+        // Another broker may answer Metadata with the usual leaders, so the redirection is repeated.
+        if (_spin.SpinningPeriods % RedirectionPeriods == 1 && TryUseFewerNodes(context, producer))
         {
-            // Another broker may answer Metadata with the usual leaders, so the redirection is repeated.
-            var isNew = !watches.Grants.HasAliases(producer);
-            if (watches.Grants.TryGrant(producer, connection, layout.Aliases.Count)
-                && (isNew || !SharesConnection(layout)))
-            {
-                _redirection ??= NewRedirection(producer);
-                return true;
-            }
+            _redirection ??= NewRedirection(producer);
+            return true;
         }
 
+        var layout = LayOut(context, producer, watches.NodesFor(context));
         if (_spin.SpinningPeriods < SpinningPeriods || !watches.Grants.HasAliases(producer)
             || producer.Topics.Lower(layout.Connections) is not { } lowering)
         {

@@ -303,7 +303,7 @@ internal sealed class ProducePlan(
         }
 
         var header = validation.Header;
-        if (Watch?.Redirects(topic, data.Index, header) == true)
+        if (Watch?.Redirects(context, topic, data.Index, header) == true)
         {
             Refuse(answer, ErrorCode.NotLeaderOrFollower, null);
             return;

@@ -123,7 +123,7 @@ type private Scene(topic: Topic, nodeCount: int) =
                     MaxTimestamp = nowMs
                 )
 
-            refused <- refused + Convert.ToInt32(watch.Redirects(topic, 0, &header))
+            refused <- refused + Convert.ToInt32(watch.Redirects(context, topic, 0, &header))
             let request = watch.Enter context
             time.Advance(TimeSpan.FromMilliseconds 100.0)
             watch.Leave request |> ignore
@@ -164,7 +164,7 @@ type private Scene(topic: Topic, nodeCount: int) =
 
                 refused <-
                     refused
-                    + Convert.ToInt32(watch.Redirects(topic, number % load.partitions, &header))
+                    + Convert.ToInt32(watch.Redirects(context, topic, number % load.partitions, &header))
 
                 entered.Add(watch.Enter context)
 
@@ -258,10 +258,22 @@ let private granting = [
 
             Expect.equal (scene.Shares context) shares "partitions of each connection")
 
-    layoutTest (12, 3) "a producer that spins on three nodes is shown two" (fun scene ->
+    layoutTest (12, 3) "a producer that would spin on three nodes is shown two at its first batch" (fun scene ->
         let context = scene.Connect()
-        Expect.isGreaterThan (scene.Stream(context, steady, 40)) 0 "refusals"
+        Expect.equal (scene.Stream(context, steady, 1)) 1 "refusals"
         Expect.equal (scene.Shares context, scene.Told context) ([ 6; 6 ], 0) "shares and aliases")
+
+    for partitions, nodes, count in [ 12, 3, 4; 18, 3, 13; 1, 3, 13; 3, 1, 13 ] do
+        layoutTest
+            (partitions, nodes)
+            $"first batches of {count} records for {partitions} partitions on {nodes} nodes are left alone"
+            (fun scene ->
+                let context = scene.Connect()
+
+                Expect.equal
+                    (scene.Stream(context, { steady with count = count }, 5), scene.Shares context)
+                    (0, [])
+                    "refusals and shares")
 
     sceneTest "producers share the connections that are left" (fun scene ->
         let producers = [
