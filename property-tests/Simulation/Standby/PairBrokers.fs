@@ -60,7 +60,7 @@ type PairBroker(number: int, pair: Pair) =
     /// The open cluster; null while the broker is down, starting or moving.
     member val Engine: Engine = null with get, set
 
-    /// The leader epoch of the cluster that has served the broker's latest requests.
+    /// The epoch of the store that has served the broker's latest requests.
     member val Epoch = 0 with get, set
 
     /// The URL of a store that only this broker cannot reach.
@@ -74,7 +74,7 @@ type PairBroker(number: int, pair: Pair) =
             member _.OnServing(broker, _) =
                 note $"serves from {broker.StoreDescription}"
                 this.Engine <- broker.Cluster
-                this.Epoch <- RememberedIds.leaderEpoch broker.Cluster.Catalog.EpochStarts
+                this.Epoch <- RememberedIds.storeEpoch broker.Cluster.Catalog.EpochStarts
 
             member _.OnLeaving _ = this.Engine <- null
     }

@@ -110,7 +110,7 @@ type PairJudge(world: World, skewMs: int64) =
 
     let onOpened (site: Site) (other: Site) =
         let before =
-            RememberedIds.leaderEpoch (site.CatalogAt(site.Ends[0] - 1L)).EpochStarts
+            RememberedIds.storeEpoch (site.CatalogAt(site.Ends[0] - 1L)).EpochStarts
 
         let ends = { CutEntries = Array.copy site.Ends; CutMs = Int64.MaxValue }
 

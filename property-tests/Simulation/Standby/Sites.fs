@@ -115,7 +115,7 @@ type Site(bucket: Bucket, firstShards: int, findings: Findings) =
     member _.CatalogAt(entry: int64) = catalogs[int entry]
     member _.RegistryAt(entry: int64) = registries[int entry]
     member _.ShardAt(shard: int, entry: int64) = shards[shard][int entry]
-    member _.Epoch = RememberedIds.leaderEpoch catalogs[catalogs.Count - 1].EpochStarts
+    member _.Epoch = RememberedIds.storeEpoch catalogs[catalogs.Count - 1].EpochStarts
 
     /// The places of the logs that the catalog names.
     member this.Places = [
