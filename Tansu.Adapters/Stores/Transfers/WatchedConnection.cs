@@ -35,6 +35,8 @@ internal sealed class WatchedConnection(Socket socket, TimeProvider clock, Actio
     {
         if (_owner is not { HasEnded: false } && clock.GetElapsedTime(Volatile.Read(ref _receivedAt)) >= time)
         {
+            // The pool may hand the connection out before it notices the shutdown.
+            Retire();
             UnlessClosed(() => Socket.Shutdown(SocketShutdown.Both));
         }
     }

@@ -2,6 +2,8 @@
 module Tansu.PropertyTests.Stores.SlowLinks
 
 open System
+open System.Net
+open System.Net.Sockets
 open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Stores
@@ -125,6 +127,22 @@ let private survivesDrop (relay: Relay) (store: IStore) =
         do! write 9
     }
 
+/// The pool may hand out a connection before it notices the shutdown.
+let private retiredConnection =
+    testCaseTask "a request on a retired idle connection counts as not sent" (fun () ->
+        task {
+            use listener = new TcpListener(IPAddress.Loopback, 0)
+            listener.Start()
+            let socket = new Socket(SocketType.Stream, ProtocolType.Tcp)
+            do! socket.ConnectAsync listener.LocalEndpoint
+            use connection = new WatchedConnection(socket, TimeProvider.System, ignore)
+            connection.RetireIfIdle TimeSpan.Zero
+            use transfer = new Transfer(null, patience, patience, TimeProvider.System)
+            Transfer.Current <- transfer
+            let writing = connection.WriteAsync(ReadOnlyMemory [| 1uy |]).AsTask()
+            do! failsWith<ConnectionRetiredException> "the write" (fun () -> writing)
+        })
+
 let private droppedPostgres =
     testCaseTask "a dropped pool of PostgreSQL costs one failed write" (fun () ->
         task {
@@ -197,6 +215,7 @@ let tests =
         slowServer
         backpressure
         relayed "a dropped pool of S3 costs one failed write" patient (fun _ -> survivesDrop)
+        retiredConnection
         droppedPostgres
         Layer.slow progressing
         Layer.slow partialFetch
