@@ -159,7 +159,10 @@ internal sealed record BrokerSettings
             FetchMemoryBytes = memory.FetchBytes,
             MessageMemoryBytes = memory.MessageBytes,
             MaxFetchSessionPartitions = memory.FetchSessionPartitions,
-            FetchMaxBytes = (int)Math.Min(55L * 1024 * 1024, memory.FetchBytes),
+
+            // A lagging consumer holds its memory while the store is read. If it held all of it, the other consumers
+            // would wait until their records have left the cache.
+            FetchMaxBytes = (int)Math.Min(55L * 1024 * 1024, memory.FetchBytes / 2),
             MaxConnections = memory.MaxConnections,
             Acls = new AclSettings
             {

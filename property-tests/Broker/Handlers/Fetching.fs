@@ -6,7 +6,9 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
+open Tansu.Codec.Records
 open Tansu.Broker.Fetching
+open Tansu.Broker.Memory
 open Tansu.Broker.Settings
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Handlers.Desk
@@ -414,6 +416,28 @@ let private shortOfMemory (check: Desk -> ManualTime -> Task<FetchResponse> -> T
 
 let private memory =
     testList "memory" [
+        testCaseTask "a lagging consumer leaves half of the budget to the others" (fun () ->
+            task {
+                let options = Tansu.CommandLine.BrokerOptions.Defaults
+                let plan = MemoryPlan.For(options, 64L <<< 20)
+
+                use! desk =
+                    Desk.Open(settings = BrokerSettings.From(options, plan, Array.ofList options.Listeners))
+
+                let! _ = desk.Create("a", 1, [])
+                let now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()
+
+                for _ in 1..9 do
+                    let! _ = desk.Produce("a", [ 0, batchAt CompressionCodec.None now 1 1_000_000 ])
+                    ()
+
+                let request = fetch "a" [ wanted 0 0L Int32.MaxValue ]
+                request.MaxBytes <- Int32.MaxValue
+                let! response = ask desk request
+                Expect.equal plan.FetchBytes (8L <<< 20) "the budget"
+                Expect.equal (answered response) [ 0, [ 0L .. 3L ] ] "batches of 1 MB"
+            })
+
         testCaseTask "a fetch waits until replies before it have been sent, and gives back what it took"
         <| shortOfMemory (fun desk _ asked ->
             task {
