@@ -45,6 +45,17 @@ public sealed class ClientHistory
         return _rollbacks.Exists(lost => whole.InvokedAt <= lost.To && whole.SucceededAt > lost.From);
     }
 
+    /// <summary>
+    /// Whether the store may have lost an observed record. An abandoned attempt can store a duplicate long after its
+    /// retry was acknowledged, so only the read shows when that was.
+    /// </summary>
+    internal bool MayBeRolledBack(Observation seen) =>
+        seen.Send is { } send
+        && (MayBeRolledBack(send)
+            || (send is { MayRepeat: true, Offset: >= 0 } && seen.Offset > send.Offset
+                && _rollbacks.Exists(lost => send.InvokedAt <= lost.To)
+                && seen.Observer is RecordPoll poll && MaySeeLostWrites(poll)));
+
     /// <summary>Whether the poll may have passed offsets that were reused after a rollback.</summary>
     internal bool MaySeeLostWrites(RecordPoll poll) =>
         !poll.IsFinal && _rollbacks.Exists(lost => poll.CompletedAt > lost.From);

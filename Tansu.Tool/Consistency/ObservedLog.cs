@@ -32,8 +32,7 @@ internal sealed class ObservedLog
             from poll in polls
             from record in poll.Records
             select new Observation(poll, poll.Partition, record, byId.GetValueOrDefault(record.Id));
-        var all = acknowledgements.Concat(reads)
-            .Where(seen => seen.Send is null || !history.MayBeRolledBack(seen.Send)).ToList();
+        var all = acknowledgements.Concat(reads).Where(seen => !history.MayBeRolledBack(seen)).ToList();
         all.ForEach(seen => _offsets.TryAdd(seen.Record.Id, seen.Offset));
         Observations = [.. all.OrderBy(static seen => seen.Offset)];
         Records = [.. Observations.DistinctBy(static seen => seen.Offset)];

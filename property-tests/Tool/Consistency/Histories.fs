@@ -134,7 +134,15 @@ let private deletions = [
     finds [ ExcessDeletion ] "a deletion includes a later record" [ _.Delete(-1); _.SendAll("a"); _.Read("", 1) ]
 ]
 
+/// A record is stored twice, and the store goes back to before a consumer has read both.
+let private repeatAndRollBack (script: Script) =
+    script.Send('a', 0, mayRepeat = true)
+    script.Read("aa", isFinal = false)
+    script.RollBack 1
+
 let private rollbacks = [
+    allows "a rollback removes a late duplicate" [ repeatAndRollBack; _.Read("a") ]
+    finds [ Lost ] "a duplicate excuses no loss at the acknowledged offset" [ repeatAndRollBack; _.Read("") ]
     allows "a rollback frees offsets" [ _.SendAll("ab"); _.RollBack(1); _.Send('c', 1); _.Read("ac") ]
     allows "a rollback undoes an offset commit" [ _.Commit(1); _.Commit(2); _.RollBack(1); _.Fetch(1) ]
     finds [ Lost ] "a rollback excuses no earlier loss" [ _.SendAll("ab"); _.RollBack(1); _.Read("") ]
