@@ -10,6 +10,7 @@ namespace Tansu.Adapters.Stores;
 internal sealed class WatchedConnection(Socket socket, TimeProvider clock, Action<WatchedConnection> onClosed)
     : NetworkStream(socket, ownsSocket: true)
 {
+    private readonly Lock _ownership = new();
     private volatile Transfer? _owner;
     private volatile bool _isRetired;
     private long _written;
@@ -33,12 +34,18 @@ internal sealed class WatchedConnection(Socket socket, TimeProvider clock, Actio
     /// <summary>Makes the pool discard the connection if it has been idle for this long.</summary>
     public void RetireIfIdle(TimeSpan time)
     {
-        if (_owner is not { HasEnded: false } && clock.GetElapsedTime(Volatile.Read(ref _receivedAt)) >= time)
+        lock (_ownership)
         {
+            if (_owner is { HasEnded: false } || clock.GetElapsedTime(Volatile.Read(ref _receivedAt)) < time)
+            {
+                return;
+            }
+
             // The pool may hand the connection out before it notices the shutdown.
             Retire();
-            UnlessClosed(() => Socket.Shutdown(SocketShutdown.Both));
         }
+
+        UnlessClosed(() => Socket.Shutdown(SocketShutdown.Both));
     }
 
     /// <summary>Lets the owner finish, and fails any later request before its first byte is sent.</summary>
@@ -48,13 +55,17 @@ internal sealed class WatchedConnection(Socket socket, TimeProvider clock, Actio
     {
         if (Transfer.Current is var writer && writer != _owner)
         {
-            if (_isRetired)
+            lock (_ownership)
             {
-                return ValueTask.FromException(new ConnectionRetiredException());
+                if (_isRetired)
+                {
+                    return ValueTask.FromException(new ConnectionRetiredException());
+                }
+
+                Volatile.Write(ref _bytesOfEarlierOwners, _written + Volatile.Read(ref _received));
+                _owner = writer;
             }
 
-            Volatile.Write(ref _bytesOfEarlierOwners, _written + Volatile.Read(ref _received));
-            _owner = writer;
             writer?.Watch(this);
         }
 
