@@ -42,17 +42,15 @@ internal sealed record SweepRun(
         var producing = new SweepProducers(workload, fleet.Bootstrap, WarmUp + window).RunAsync();
         List<Task> consumers = [FleetClients.OnOwnThread(() => Consume(workload, fleet, "first", read, stop.Token))];
         await Task.WhenAny(producing, Task.Delay(WarmUp));
-        var catchesUp = workload.Number("catch-up") == 1;
-        if (catchesUp)
-        {
-            consumers.Add(FleetClients.OnOwnThread(() => Consume(workload, fleet, "late", readLate, stop.Token)));
-        }
+        var lateCount = workload.Number("catch-up");
+        consumers.AddRange(Enumerable.Range(0, lateCount).Select(number =>
+            FleetClients.OnOwnThread(() => Consume(workload, fleet, $"late-{number}", readLate, stop.Token))));
 
         var cores = await MeasureCoresAsync(window);
         var (trips, sent) = await producing;
         var advice = await AdviceOfAsync(fleet);
         var stored = trips.Count(static trip => trip.WaitMs >= 0);
-        long Unread() => Math.Max(0, stored - read.Count) + (catchesUp ? Math.Max(0, stored - readLate.Count) : 0);
+        long Unread() => Math.Max(0, stored - read.Count) + Math.Max(0, (stored * lateCount) - readLate.Count);
         for (var clock = Stopwatch.StartNew(); Unread() > 0 && clock.Elapsed < Patience;)
         {
             await Task.Delay(20);
@@ -105,9 +103,12 @@ internal sealed record SweepRun(
     private static async Task<double> MeasureCoresAsync(TimeSpan window)
     {
         var (own, mock) = (Environment.CpuUsage.TotalTime, OtherProcess.OwnThreadSeconds(MockThreads));
+
+        // On a busy machine the wait can last several times as long.
+        var clock = Stopwatch.StartNew();
         await Task.Delay(window);
         var ofMock = OtherProcess.OwnThreadSeconds(MockThreads).Sum(one => one.Value - mock.GetValueOrDefault(one.Key));
-        return ((Environment.CpuUsage.TotalTime - own).TotalSeconds - ofMock) / window.TotalSeconds;
+        return ((Environment.CpuUsage.TotalTime - own).TotalSeconds - ofMock) / clock.Elapsed.TotalSeconds;
     }
 
     private static async Task<string> AdviceOfAsync(Fleet fleet)
