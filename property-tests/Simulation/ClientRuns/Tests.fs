@@ -124,6 +124,9 @@ let tests =
             slow "read past a transaction whose beginning the store has lost" (fun () ->
                 expectSound [ Workers.run Sound 1103007068 ])
 
+            slow "lose no record when a rollback removes its late duplicate" (fun () ->
+                expectSound [ Workers.run Sound 1105002715 ])
+
             slow "see no anomaly in seeds that have found bugs" (fun () ->
                 [
                     for offset in [ 469; 1781; 2553; 2578; 3627; 3678; 5727; 5837; 6889; 14760; 24679; 26391 ] ->

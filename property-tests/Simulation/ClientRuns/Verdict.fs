@@ -26,6 +26,7 @@ let private isExpected (plan: Plan) (error: string) =
     // Retries ran out, or a transaction timed out.
     | "NetworkException"
     | "CoordinatorNotAvailable"
+    | "CoordinatorLoadInProgress"
     | "ProducerFenced"
     | "InvalidProducerEpoch"
     | "InvalidTxnState" -> true
