@@ -1,6 +1,6 @@
 // Produces numbered records with Java's idempotent producer, and copies them exactly once with a group of two.
-// Arguments: brokers, input topic, output topic, number of partitions. A line on the input stops the producer, which
-// then prints the number of its records. The end of the input ends the program.
+// Arguments: brokers, input topic, output topic, number of partitions. Prints a line once the producer exists. A line
+// on the input stops it, and it prints the number of its records. The end of the input ends the program.
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.Future;
@@ -24,6 +24,7 @@ public class Copier {
         var partitions = Integer.parseInt(arguments[3]);
         var deliveries = new ArrayList<Future<RecordMetadata>>();
         try (var producer = producer(common(arguments[0]))) {
+            System.out.println("started");
             for (var number = 0; System.in.available() == 0; number++) {
                 deliveries.add(producer.send(new ProducerRecord<>(arguments[1], number % partitions, null, "" + number)));
                 Thread.sleep(10);

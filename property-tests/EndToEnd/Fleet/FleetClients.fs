@@ -89,6 +89,13 @@ let java (libraries: string) (bootstrap: string) =
     let running =
         Process.Start(ProcessStartInfo("java", arguments, RedirectStandardInput = true, RedirectStandardOutput = true))
 
+    // Compiling the source takes seconds of CPU time. On a busy machine, that would use up the first wait for records.
+    if
+        running.StandardOutput.ReadLineAsync().WaitAsync(3.0 * patience).Result
+        <> "started"
+    then
+        failwith "Java's clients have not started"
+
     {
         topics = javaTopics
         supervise =

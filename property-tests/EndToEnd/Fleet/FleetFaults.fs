@@ -152,9 +152,9 @@ let disturb (arguments: string list) =
     createTopics fleet.Bootstrap
 
     let flows = [
-        librdkafka fleet.Bootstrap
         for libraries in Option.toList JavaClients.libraries do
             java libraries fleet.Bootstrap
+        librdkafka fleet.Bootstrap
     ]
 
     let readers = [
