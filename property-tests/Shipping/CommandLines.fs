@@ -4,6 +4,7 @@ module Tansu.PropertyTests.Shipping.CommandLines
 
 open System.Text.RegularExpressions
 open Expecto
+open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.EndToEnd.RealBroker
@@ -113,6 +114,15 @@ let private everything (command: string) =
         |> List.append (words command @ [ "name" ])
     | other -> failtest $"{other}"
 
+/// Returns what the built program says. If the parser alone decides that, saves the second that .NET takes to start.
+let private expectedOf (directory: string) (arguments: string list) =
+    task {
+        match Running.parseIn [ "TANSU_CONFIG_DIR", directory ] arguments with
+        | Tansu.CommandLine.Print text -> return { exitCode = 0; output = text + "\n"; error = "" }
+        | Tansu.CommandLine.Refuse(text, exitCode) -> return { exitCode = exitCode; output = ""; error = text + "\n" }
+        | _ -> return! runBuilt directory [] arguments
+    }
+
 let tests =
     testList "the command line says what the one of the built program says" [
         for arguments, exitCode in commandLines do
@@ -135,16 +145,10 @@ let tests =
                 task {
                     use scratch = new Scratch()
 
-                    let compare arguments =
-                        task {
-                            let! built = runBuilt scratch.Path [] arguments
-                            let! native = runBy [ Native.program.Value ] scratch.Path [] arguments
-                            Expect.equal (timeless native) (timeless built) "output and exit code"
-                        }
-
-                    let help = compare (words command @ [ "--help" ])
-                    do! compare (everything command)
-                    do! help
+                    for arguments in [ words command @ [ "--help" ]; everything command ] do
+                        let! built = expectedOf scratch.Path arguments
+                        let! native = runBy [ Native.program.Value ] scratch.Path [] arguments
+                        Expect.equal (timeless native) (timeless built) "output and exit code"
                 })
 
         testCaseTask "every command works against a broker" (fun () ->
@@ -182,6 +186,7 @@ let tests =
                     let! ran = runBy [ Native.program.Value ] scratch.Path [] arguments
                     Expect.equal (ran.exitCode, ran.output, ran.error) (exitCode, expected.Output, expected.Error) line
             })
+        |> Lane.file
 
         testCaseTask "every flag of the broker is taken" (fun () ->
             task {
