@@ -158,4 +158,7 @@ let private onAzure () =
 
 // In no lane: side by side, nine brokers and their servers overload a small machine.
 let tests =
-    testList "shared history" [ undo "PostgreSQL" onPostgres; undo "S3" onS3; undo "Azure" onAzure ]
+    testList "shared history" [
+        undo "S3" onS3
+        OptIn.long "on PostgreSQL and Azure" [ undo "PostgreSQL" onPostgres; undo "Azure" onAzure ]
+    ]

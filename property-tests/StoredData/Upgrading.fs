@@ -405,23 +405,25 @@ let private pairing (commit: string) =
         })
 
 let tests =
+    let last = List.last releases
+
     testList "upgrading" [
         Lane.postgres sharing
-
-        for level, commit in releases do
-            if level >= StandbyRules.Level then
-                Lane.file (pairing commit)
-
-        for release in releases do
-            Lane.file (on release "file")
-
+        Lane.file (pairing (snd last))
+        Lane.file (on last "file")
         // The last release keeps its data objects on S3 here.
-        Lane.postgres (on (List.last releases) "postgres")
-        Lane.s3 (on releases.Head "s3")
+        Lane.postgres (on last "postgres")
 
-        OptIn.long "the other releases on PostgreSQL and S3" [
-            for earlier, later in List.pairwise releases do
-                Lane.postgres (on earlier "postgres")
-                Lane.s3 (on later "s3")
+        // Each release takes minutes to build.
+        OptIn.long "earlier releases, and S3" [
+            Lane.s3 (on last "s3")
+
+            for level, commit as release in List.except [ last ] releases do
+                Lane.file (on release "file")
+                Lane.postgres (on release "postgres")
+                Lane.s3 (on release "s3")
+
+                if level >= StandbyRules.Level then
+                    Lane.file (pairing commit)
         ]
     ]

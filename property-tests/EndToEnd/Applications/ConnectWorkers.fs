@@ -88,4 +88,6 @@ let private copying () =
             (worker :> IDisposable).Dispose()
 
 let tests =
-    testCase "Kafka Connect writes each record once although workers and brokers are killed" copying
+    OptIn.long "Kafka Connect" [
+        testCase "Kafka Connect writes each record once although workers and brokers are killed" copying
+    ]

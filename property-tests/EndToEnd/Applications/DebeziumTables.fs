@@ -191,7 +191,9 @@ let private followGuide () =
 
 let tests =
     testList "Debezium" [
-        testCase "the guide leads from PostgreSQL to a query in Spark, and empties dropped tables" followGuide
+        OptIn.long "the guide" [
+            testCase "the guide leads from PostgreSQL to a query in Spark, and empties dropped tables" followGuide
+        ]
         testCase
             "tables equal PostgreSQL after random changes and kills"
             (equalsSource "postgres" (ignore >> startPostgres))

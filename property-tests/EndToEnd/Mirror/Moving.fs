@@ -69,5 +69,5 @@ let tests =
     testList "a consumer moves while a producer writes and mirrors are killed: it reads every record once" [
         testCase "a directory" (fun () -> using (new Clusters()) move)
         Lane.s3 (toThreeBrokers "S3" SoakStore.s3)
-        Lane.postgres (toThreeBrokers "PostgreSQL" SoakStore.postgres)
+        OptIn.long "on PostgreSQL" [ Lane.postgres (toThreeBrokers "PostgreSQL" SoakStore.postgres) ]
     ]

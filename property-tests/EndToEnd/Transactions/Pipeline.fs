@@ -408,7 +408,7 @@ let private quick name (place: unit -> Task<Place>) =
 let tests =
     testList "pipeline" [
         Lane.s3 (quick "S3" s3)
-        Lane.postgres (quick "PostgreSQL" postgres)
+        OptIn.long "PostgreSQL without a pooler" [ Lane.postgres (quick "PostgreSQL" postgres) ]
         Lane.postgres (quick "PostgreSQL behind a pooler" pooledPostgres)
     ]
 

@@ -145,6 +145,5 @@ let private survives (store: string) make =
 let tests =
     testList "everywhere" [
         survives "directory" directory
-        OptIn.long "s3 and azure" [ survives "s3" s3; survives "azure" azure ]
-        survives "postgres" postgres
+        OptIn.long "on servers" [ survives "s3" s3; survives "azure" azure; survives "postgres" postgres ]
     ]

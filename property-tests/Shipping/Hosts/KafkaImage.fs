@@ -131,4 +131,12 @@ let private listeners =
         })
 
 let tests =
-    testList "the image for Kafka's place" [ contents; onNode; onDotnet; replayed; composed; health; listeners ]
+    testList "the image for Kafka's place" [
+        contents
+        onNode
+        onDotnet
+        replayed
+        composed
+        health
+        OptIn.long "the comparison of its listeners with Kafka's" [ listeners ]
+    ]
