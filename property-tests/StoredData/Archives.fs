@@ -32,6 +32,10 @@ type Home = {
     Clear: unit -> unit
 }
 
+/// Returns the path of a file or folder of a directory store.
+let pathIn (home: Home) (name: string) =
+    Path.Combine(Uri(home.Engine).LocalPath, name)
+
 let private writing (archive: string) =
     new GZipStream(File.Create archive, CompressionLevel.SmallestSize)
 
@@ -53,14 +57,16 @@ let private directoryIn (parent: string) (archived: string) (clear: unit -> unit
     // Clean up after a failed test too.
     AppDomain.CurrentDomain.ProcessExit.Add(fun _ -> clear ())
 
-    let save archive =
+    let save (archive: string) =
         task {
             // The reserve is megabytes of random bytes, which a broker writes again.
             for reserve in Directory.GetFiles(archived, "room.reserve", SearchOption.AllDirectories) do
                 File.Delete reserve
 
-            use packed = writing archive
-            do! TarFile.CreateFromDirectoryAsync(archived, packed, false)
+            // .NET's TarFile restores hard links, but would archive them as separate files.
+            let options = [ "--create"; "--gzip"; "--sort=name"; "--numeric-owner" ]
+            let names = [ for entry in DirectoryInfo(archived).GetFileSystemInfos() -> entry.Name ]
+            do! shell "tar" (options @ [ $"--file={archive}"; $"--directory={archived}" ] @ List.sort names) "" :> Task
         }
 
     let fill archive =
@@ -86,8 +92,8 @@ let private directory () =
     let parent = Directory.CreateTempSubdirectory("tansu-").FullName
     directoryIn parent (Path.Combine(parent, "store")) (fun () -> remove parent)
 
-/// Folder of a site or a pair. A fork refers to its parent, and a table to its files, by absolute paths. So the folder
-/// is always the same, and test runs take turns.
+/// Folder of a site, lake or pair. A fork refers to its parent, and a table to its files, by absolute paths. So the
+/// folder is always the same, and test runs take turns.
 let fixedFolder (name: string) = $"/tmp/tansu-{name}"
 
 let rec private fixedPlace (folder: string) =
@@ -266,11 +272,13 @@ let private s3 () =
 /// Returns the kind of store that a name begins with.
 let kindOf (name: string) = name.Split('-')[0]
 
-/// Creates an empty place for a store of kind `file`, `postgres` or `s3`, or for the directories of a `site` or `pair`.
+/// Creates an empty place for a store of kind `file`, `postgres` or `s3`, or for the directories of a `site`, `lake`
+/// or `pair`.
 let fresh (name: string) =
     match kindOf name with
     | "file" -> Task.FromResult(directory ())
     | "site"
+    | "lake"
     | "pair" -> Task.FromResult(fixedPlace (fixedFolder name))
     | "postgres" -> postgres ()
     | "s3" -> s3 ()

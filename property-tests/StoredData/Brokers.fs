@@ -28,22 +28,23 @@ type Program(command: string list, home: Home, shards: int, ?port: int) =
     /// Port at which the brokers are advertised.
     member _.Port = port
 
+    /// Starts a broker whose listeners the arguments specify.
+    member _.StartWithListeners(arguments: string list) =
+        let store = [ "--storage-engine"; home.Engine; "--shards"; string shards ]
+        RealBroker.Start(directory.Path, store @ arguments, home.Environment, command)
+
     /// Starts a broker at the usual port or at `otherPort`. Clients are told `advertisedPort` if it is given.
-    member _.Start(arguments: string list, ?otherPort: int, ?advertisedPort: int) =
+    member this.Start(arguments: string list, ?otherPort: int, ?advertisedPort: int) =
         let listened = defaultArg otherPort port
 
-        let fixedArguments = [
+        let listeners = [
             "--listener-url"
             $"tcp://127.0.0.1:{listened}"
             "--advertised-listener-url"
             $"tcp://127.0.0.1:{defaultArg advertisedPort listened}"
-            "--storage-engine"
-            home.Engine
-            "--shards"
-            string shards
         ]
 
-        RealBroker.Start(directory.Path, fixedArguments @ arguments, home.Environment, command)
+        this.StartWithListeners(listeners @ arguments)
 
     /// Runs the program to its end.
     member _.Run(arguments: string list) =

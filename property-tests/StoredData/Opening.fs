@@ -139,24 +139,6 @@ let private readCopy (kept: Kept) =
 
     copies.GetOrAdd(kept.Archive, (fun _ -> Lazy<Task<Home * (Fields * string list)>>(Func<_>(make)))).Value
 
-/// Opens a store and compares its values, then opens it again and goes on using it.
-let private opens (kept: Kept) =
-    testCaseTask $"{kept.Name} of {kept.Version} has every value that it had, and is used" (fun () ->
-        task {
-            let! home, (_, logs) = readCopy kept
-
-            if IdleClients.isScene kept.Name then
-                do! IdleClients.expectStored (kindOf kept.Name = "postgres") home
-
-            do! using kept home (expectsAll kept logs)
-
-            if IdleClients.isScene kept.Name then
-                do! using kept home IdleClients.resume
-
-            do! using kept home goOn
-            home.Clear()
-        })
-
 /// Runs a broker in this process as the program does, but with another clock.
 let private serveAt (clock: TimeProvider) (flags: string list) (port: int) (body: unit -> Task) : Task =
     task {
@@ -206,6 +188,32 @@ let private serveAt (clock: TimeProvider) (flags: string list) (port: int) (body
         stop.Cancel()
         do! running :> Task
     }
+
+/// Continues the features for which a store was archived.
+let private resume (kept: Kept) (home: Home) : Task =
+    let serve = serveAt (clockOf kept.Expected.WrittenUntilMs)
+
+    match kept.Name with
+    | "file-linked" -> LinkedFiles.resume serve home
+    | "file-provisioned" -> Provisioned.resume home
+    | name when kindOf name = "lake" -> DeleteFiles.resume serve home
+    | name when IdleClients.isScene name -> using kept home IdleClients.resume
+    | _ -> Task.CompletedTask
+
+/// Opens a store and compares its values, then opens it again and goes on using it.
+let private opens (kept: Kept) =
+    testCaseTask $"{kept.Name} of {kept.Version} has every value that it had, and is used" (fun () ->
+        task {
+            let! home, (_, logs) = readCopy kept
+
+            if IdleClients.isScene kept.Name then
+                do! IdleClients.expectStored (kindOf kept.Name = "postgres") home
+
+            do! using kept home (expectsAll kept logs)
+            do! resume kept home
+            do! using kept home goOn
+            home.Clear()
+        })
 
 /// Compares the values of a site's store, fork and backup. Then goes on with its features, before and after the format
 /// level is raised.

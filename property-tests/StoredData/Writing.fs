@@ -49,6 +49,9 @@ let private scenes (version: string) = [
         Play = RareScenes.upgraded (Path.Combine(folder, "7038a09", "file-secured.gz"))
     }
     { Name = "file-shelved"; Shards = 1; Play = RareScenes.shelved }
+    { Name = "file-linked"; Shards = 1; Play = LinkedFiles.play }
+    { Name = "file-provisioned"; Shards = 1; Play = Provisioned.play }
+    { Name = $"lake-{version}"; Shards = 1; Play = DeleteFiles.play }
     { Name = "site"; Shards = 2; Play = Sites.play }
     for kind in [ "file"; "postgres"; "s3" ] do
         { Name = $"{kind}-idle"; Shards = 1; Play = IdleClients.play (kind = "postgres") }
