@@ -73,6 +73,7 @@ let tests =
             S3Cancelling.tests
             S3Unwell.tests
             S3Trims.tests
+            S3MissedRestores.tests
             S3Regions.tests
             S3ETags.tests
             S3Products.tests
