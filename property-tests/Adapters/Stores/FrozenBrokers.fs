@@ -30,6 +30,8 @@ type private Scene = {
     mock: S3Mock.S3Mock
     /// Signs the claims of an OAuth token.
     sign: string -> string
+    /// Runs a step with a broker that starts now, on the sleeper's machine.
+    withNewBroker: (Desk -> Task<unit>) -> Task<unit>
 }
 
 let private encode (bytes: byte array) =
@@ -90,6 +92,14 @@ let private sceneTestWith (level: int) (hasDates: bool) name (body: Scene -> Tas
                 let acls = AclSettings(SuperUsers = Set.singleton "User:ANONYMOUS")
                 Desk.Open(BrokerSettings(Login = login), machine, store, options, acls = acls)
 
+            let withNewBroker (step: Desk -> Task<unit>) =
+                task {
+                    let clock = StoreClock TimeProvider.System
+                    use! store = connect (StoreOptions(Clock = clock))
+                    use! desk = start store TimeProvider.System clock
+                    do! step desk
+                }
+
             let clock = StoreClock TimeProvider.System
             use! first = connect StoreOptions.Default
             use! second = connect (StoreOptions(Clock = clock))
@@ -98,7 +108,16 @@ let private sceneTestWith (level: int) (hasDates: bool) name (body: Scene -> Tas
             use! sleeper = start second TimeProvider.System clock
             let! _ = sleeper.Produce("t", [ 0, batch 1 ])
             let! _ = sleeper.Broker.Topics.CatchUpCatalogAsync()
-            do! body { sleeper = sleeper; busy = busy; time = time; mock = mock; sign = sign }
+
+            do!
+                body {
+                    sleeper = sleeper
+                    busy = busy
+                    time = time
+                    mock = mock
+                    sign = sign
+                    withNewBroker = withNewBroker
+                }
         })
 
 let private sceneTest name body =
@@ -167,6 +186,16 @@ let tests =
                 do! expectProduce scene.sleeper (batchIn 2.0) ErrorCode.None
                 do! expectProduce scene.sleeper (batchIn 3.5) ErrorCode.InvalidTimestamp
             })
+
+        sceneTest "a broker that starts before its clock is set returns a retriable error" (fun scene ->
+            sleep scene
+
+            scene.withNewBroker (fun desk ->
+                task {
+                    Expect.equal desk.Broker.Cluster.StoreClock.WallClockLag TimeSpan.Zero "the observed freeze"
+                    do! expectProduce desk (batchIn 2.0) ErrorCode.RequestTimedOut
+                    do! expectProduce (desk.Connect()) (batchIn 3.5) ErrorCode.InvalidTimestamp
+                }))
 
         sceneTest "the first record gets a retriable error while the store is unavailable" (fun scene ->
             task {

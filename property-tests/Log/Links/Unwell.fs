@@ -17,6 +17,9 @@ open Tansu.PropertyTests.Waiting
 
 let private seconds (count: float) = TimeSpan.FromSeconds count
 
+let private hoursAhead timeMs =
+    round (DateTimeOffset.FromUnixTimeMilliseconds timeMs - DateTimeOffset.UtcNow).TotalHours
+
 let private probed (atSeconds: float) count outcome (fitness: Fitness) =
     List.foldBack (Fitness.after (seconds atSeconds)) (List.replicate count outcome) fitness
 
@@ -61,9 +64,6 @@ let tests =
                 let! writer, _ = fleet.Join(disruptions = frozen, storeClock = storeClock)
                 let! peer, _ = fleet.Join(disruptions = ofPeer)
 
-                let hoursAhead timeMs =
-                    round (DateTimeOffset.FromUnixTimeMilliseconds timeMs - DateTimeOffset.UtcNow).TotalHours
-
                 peerClock.Ahead <- TimeSpan.FromHours 30.0
                 do! eventually "the peer reports its jump" (fun () -> hoursAhead frozen.PeerTimeMs = 30.0)
 
@@ -73,6 +73,28 @@ let tests =
 
                     let! _ = append peer (partition 0) 1
                     Expect.equal (hoursAhead writer.replica.Current.TimeMs) expected "the entry's lead in hours"
+            })
+
+        testCaseTask "whose clock is frozen asks the store for the time when a paused peer resumes" (fun () ->
+            task {
+                use fleet = new Fleet()
+                let storeClock = Tansu.Adapters.Stores.StoreClock TimeProvider.System
+                let trueTime = Tansu.PropertyTests.Clocks.ShiftedTime TimeSpan.Zero
+                use frozen = new Disruptions(TimeProvider.System)
+                use paused = new Disruptions(trueTime)
+                let! writer, _ = fleet.Join(disruptions = frozen, storeClock = storeClock)
+                let! peer, _ = fleet.Join(disruptions = paused)
+
+                writer.log.BeforeRead <-
+                    fun () -> Task.FromResult(storeClock.Report(storeClock.GetTimestamp(), trueTime.GetUtcNow()))
+
+                // The first reading is always reported. Both clocks then advance, so the peer sees no jump.
+                paused.NowMs() |> ignore
+                trueTime.Passed <- TimeSpan.FromHours 30.0
+                do! eventually "the peer reports its time" (fun () -> hoursAhead frozen.PeerTimeMs = 30.0)
+                let! _ = append peer (partition 0) 1
+                Expect.isTrue writer.replica.IsWriter "the frozen broker has written the entry"
+                Expect.equal (hoursAhead writer.replica.Current.TimeMs) 30.0 "the entry's lead in hours"
             })
 
         withTwo "is suspected after two late answers, and again soon after one witness was no quicker" patience
