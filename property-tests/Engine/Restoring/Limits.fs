@@ -446,6 +446,7 @@ let tests =
         Backups.tests
         Timelines.tests
         Standbys.tests
+        SeveralFollowers.tests
         Repairs.tests
         Archives.tests
         RunningClients.tests

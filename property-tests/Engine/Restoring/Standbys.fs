@@ -110,7 +110,7 @@ let private following name (act: World -> Broker -> (string -> unit) -> unit) =
         follow world source
         act world source produce)
 
-let private holds world name (text: string) =
+let holds world name (text: string) =
     filesOf world name
     |> Array.exists (fun file -> File.ReadAllBytes(file).AsSpan().IndexOf(Text.Encoding.ASCII.GetBytes text) >= 0)
 

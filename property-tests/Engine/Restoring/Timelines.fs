@@ -190,6 +190,17 @@ let private copies = [
             Expect.equal (promote world "drill") PromotionStep.Open "the step"
             expectUntouched world "a" "a copy" (fun () -> run world "drill" "a" 1))
 
+    pair "a promoted copy without the pair's record does not fence the source" (fun world ->
+        copy world "b" "drill"
+        Directory.Delete(pathOf world "b", true)
+        let store = wait (world.Place("drill").OpenAsync none)
+        finish (store.Blobs.DeleteAsync([ "standby/locations" ], none).AsTask())
+        let record = wait (PairLocations.ReadAsync(store, none))
+        finish (store.DisposeAsync().AsTask())
+        Expect.isNull record "the record"
+        Expect.equal (promote world "drill") PromotionStep.Open "the step"
+        expectUntouched world "a" "a copy" (fun () -> run world "drill" "a" 1))
+
     pair "a store to which a clone has switched does not take the original's standby" (fun world ->
         copy world "a" "clone"
         switch world "clone" "own"
@@ -234,6 +245,51 @@ let private copies = [
         Expect.equal (record.PartnerUrl, record.FormerUrls) ("", [||]) "the copy has no standby"
         Expect.equal (choose world "a" "drill") "a" "production"
         run world "a" "b" 1)
+]
+
+/// Copies a change of `a` to `b` in a round that fails before it records its cut.
+let private copyAfterCut world (change: Broker -> unit) =
+    use broker = new Broker(world, "a")
+    change broker
+    broker.Produce(broker.Topic "t", 0, 1uy, "victim")
+    damage world "a" "victim"
+    refused "corrupt" (fun () -> follow world "a" "b" broker)
+
+let private addedLogs = [
+    pair "a shard that was added after a promotion's cut is swept too" (fun world ->
+        copyAfterCut world (fun broker ->
+            broker.Submit(RaiseShardCount(4, false)) |> ignore
+            broker.Create("wide", 4, [])
+            finish (broker.Cluster.CatalogLog.CatchUpWithShardsAsync(TimeSpan.FromMinutes 2.0))
+            let topic = broker.Topic "wide"
+
+            let partition =
+                [ 0..3 ]
+                |> List.find (fun number -> broker.Cluster.ShardOf(topic, number).Index = 3)
+
+            broker.Produce(topic, partition, 1uy, "lost-value" + String('x', 3000)))
+
+        promote world "b" |> ignore
+        Expect.isTrue (Standbys.holds world "b" "lost-value") "copied"
+        world.Clock.Pass 1000L
+        use promoted = new Broker(world, "b")
+        Expect.isFalse (promoted.Cluster.Catalog.TopicsByName.ContainsKey "wide") "the cut has the topic"
+        promoted.Forget 0L
+        Expect.isFalse (Standbys.holds world "b" "lost-value") "swept")
+
+    pair "a schema log that a failover has orphaned does not make its store diverge" (fun world ->
+        let register (broker: Broker) =
+            let schema = Tansu.Engine.Schemas.SchemaRequest("AVRO", "\"int\"", [||])
+            finish (broker.Cluster.Schemas.Registrar.RegisterAsync("subject", schema))
+
+        copyAfterCut world register
+        Expect.isGreaterThan (look world "b").Schemas.Latest.EntryNumber 0L "entries of the copied schema log"
+        promote world "b" |> ignore
+        Expect.isNull (look world "b").Schemas "the schema log after the failover"
+        switch world "b" "c"
+        using (new Broker(world, "c")) register
+        run world "c" "b" 1
+        Expect.equal (look world "b").Schemas.Latest.State.Schemas.Count 1 "replicated schemas")
 ]
 
 /// Runs a test on a shared store `a` with one record, and its standby `b`.
@@ -285,4 +341,4 @@ let private legacy =
         Expect.equal (judge 11L) Ancestry.Unknown "an upgrade"
         Expect.equal (judge 10L) Ancestry.Diverged "a restore")
 
-let tests = testList "timelines" (legacy :: restores @ copies @ watches)
+let tests = testList "timelines" (legacy :: restores @ copies @ addedLogs @ watches)
