@@ -356,6 +356,9 @@ let lasting (random: Random) (control: Control) =
             Links = { settings.Links with WriterPatience = seconds 2.0 }
     }
 
+/// Draws the settings of a run with a script of `LeaseRaces`.
+let leaseRace (random: Random) (control: Control) = { lasting random control with NodeLease = LeaseRaces.lease }
+
 /// Draws the settings of a run.
 let settings (random: Random) (control: Control) =
     let features = [

@@ -6,6 +6,7 @@ let tests () = [
     Simulation.Tests.tests
     Simulation.ClientRuns.Tests.tests
     Simulation.ClientRuns.HealthyHour.tests
+    Simulation.LeaseRaceTests.tests
 ]
 
 let commands () =

@@ -213,13 +213,20 @@ let private hasFrozenClocks seed =
     |> List.exists (fun first -> seed >= first && seed - first < 10_000_000)
 
 let private runCluster (isTold: bool) (trial: Trial) =
-    let control, seed = Controls.named trial.ControlName, trial.Seed
+    let race, seed = LeaseRaces.named trial.ControlName, trial.Seed
+
+    let control =
+        if race.IsSome then
+            Sound
+        else
+            Controls.named trial.ControlName
 
     let draw, live =
-        match Recovery.ailmentOf control seed with
+        match race, Recovery.ailmentOf control seed with
+        | Some race, _ -> Draw.leaseRace, LeaseRaces.live race
         | _ when Moves.hasStandby control seed -> Draw.paired, Moves.live
-        | Some ailment -> Draw.lasting, Recovery.live ailment
-        | None -> Draw.settings, live
+        | None, Some ailment -> Draw.lasting, Recovery.live ailment
+        | None, None -> Draw.settings, live
 
     let settings, parts, random =
         Trial.plan (fun random -> { draw random control with IsTold = isTold }) SettingsParts.all trial

@@ -33,12 +33,14 @@ let ailmentOf (control: Control) (seed: int) =
     | _ -> None
 
 let private seconds (count: float) = TimeSpan.FromSeconds count
-let private goal = seconds 5.0
+
+/// The time within which the healthy brokers must have taken over.
+let goal = seconds 5.0
 
 /// The time for which the fault lasts after the goal: more than a lease.
 let private lasting = seconds 12.0
 
-let private strike (cluster: Cluster) (struck: Broker list) (ailment: Ailment) =
+let strike (cluster: Cluster) (struck: Broker list) (ailment: Ailment) =
     let forEver = TimeSpan.FromHours 1.0
 
     for broker in struck do
@@ -56,7 +58,7 @@ let private strike (cluster: Cluster) (struck: Broker list) (ailment: Ailment) =
                 cluster.Wires.Cut(broker.Number, other.Number, forEver)
                 cluster.Wires.Cut(other.Number, broker.Number, forEver)
 
-let private isUnwell (broker: Broker) =
+let isUnwell (broker: Broker) =
     not (isNull broker.Engine.Health.Problem)
 
 /// Sends one batch after another to a broker, except while that dismisses its clients. Returns a function for the
@@ -100,7 +102,7 @@ let private producer (cluster: Cluster) (broker: Broker) =
         found
 
 /// Checks that these brokers spread all roles over exactly those.
-let private expectRoles (cluster: Cluster) (asked: Broker list) (wanted: Broker list) =
+let expectRoles (cluster: Cluster) (asked: Broker list) (wanted: Broker list) =
     let ids = wanted |> List.map _.Engine.Self.Id |> List.sort
 
     for broker in asked do
@@ -109,20 +111,22 @@ let private expectRoles (cluster: Cluster) (asked: Broker list) (wanted: Broker 
         if List.ofArray nodes.Candidates <> ids || not nodes.IsSpread then
             cluster.Judge.Violation $"{broker.Name} gives roles to %A{nodes.Candidates}, and not evenly to %A{ids}"
 
+/// Runs a check ten times per second.
+let watch (main: Process) (span: TimeSpan) (check: unit -> unit) =
+    task {
+        for _ in 1 .. int (span / seconds 0.1) do
+            do! Task.Delay(seconds 0.1, main.Time)
+            check ()
+    }
+
+let expectWell (cluster: Cluster) (brokers: Broker list) =
+    for broker in List.filter isUnwell brokers do
+        cluster.Judge.Violation $"{broker.Name} is unwell without a cause of its own: {broker.Engine.Health.Problem}"
+
 /// Lets the fault strike, last and end.
 let live (ailment: Ailment) (cluster: Cluster) (main: Process) =
     let all, judge = List.ofArray cluster.Brokers, cluster.Judge
-
-    let watch (span: TimeSpan) (check: unit -> unit) =
-        task {
-            for _ in 1 .. int (span / seconds 0.1) do
-                do! Task.Delay(seconds 0.1, main.Time)
-                check ()
-        }
-
-    let expectWell (brokers: Broker list) =
-        for broker in List.filter isUnwell brokers do
-            judge.Violation $"{broker.Name} is unwell without a cause of its own: {broker.Engine.Health.Problem}"
+    let watch, expectWell = watch main, expectWell cluster
 
     task {
         all |> List.iter _.Start()
