@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Prints the path of a minimal Debian root file system with these packages. Needs root.
 #   `debian-root.sh SUITE [PACKAGE…]`
-# The first call creates it in artifacts/debian. Later calls share it, so change only a copy or an overlay.
+# The first call creates it in the user's cache. Later calls share it, so change only a copy or an overlay.
 set -euo pipefail
 suite="${1:?specify a Debian release, such as trixie}"
 packages="$(IFS=, && echo "${*:2}")"
 cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")"
 PATH="$PATH:/usr/sbin"
-root="$(readlink -m "../../artifacts/debian/$suite-$(cksum <<<"$packages" | cut -d ' ' -f 1)")"
+root="${XDG_CACHE_HOME:-$HOME/.cache}/tansu/debian/$suite-$(cksum <<<"$packages" | cut -d ' ' -f 1)"
 
 mkdir -p "${root%/*}"
 exec 8>"$root.lock"

@@ -1,15 +1,21 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
 #   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|curl|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|testcontainers|seaweedfs|spark|strace|clang-format|debootstrap|podman|debian-SUITE`.
-# Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet into this clone.
+# Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet.
+# All clones share those in the user's cache folder, and get symbolic links to them.
 set -euo pipefail
 script="$(readlink -f "${BASH_SOURCE[0]}")"
 cd "$(dirname "$script")"
 PATH="$PATH:/usr/sbin"
 
-# Tests run side by side, and apt-get does one thing at a time.
-exec 9<"$script"
-flock 9
+cache="${XDG_CACHE_HOME:-$HOME/.cache}/tansu"
+mkdir -p "$cache" ../../artifacts
+
+# Tests and clones run side by side, but each package manager does one thing at a time.
+lock() {
+    exec 9>"$cache/$1.lock"
+    flock 9
+}
 
 apt() {
     local as=()
@@ -22,6 +28,7 @@ packages() {
     # shellcheck disable=SC2086 # one argument for each program
     type $1 >/dev/null 2>&1 && return
     shift
+    lock apt
     echo "installing with apt-get: $*"
     local install=(apt install -y --no-install-recommends "$@")
     "${install[@]}" 2>/dev/null || { apt update && "${install[@]}"; } || {
@@ -30,52 +37,73 @@ packages() {
     }
 }
 
-modules() {
-    packages npm nodejs npm
-    [[ "$1/node_modules/.package-lock.json" -nt "$1/package-lock.json" ]] && return
-    echo "installing with npm into $(readlink -f "$1")/node_modules"
-    # Older versions, such as Debian's, misread the overrides that leave out large packages.
-    local npm=(npm)
-    (("$(npm --version | cut -d . -f 1)" >= 11)) || npm=(npx --yes npm@11)
-    "${npm[@]}" ci --prefix "$1" --no-audit --no-fund --loglevel error >/dev/null
+# Links a path to a folder of the cache. Unless that is complete, first runs a command with the folder as last argument.
+#   cached LINK PACKAGE-MANAGER KEY COMMAND…
+cached() {
+    local folder="$cache/$2/$3"
+    [[ -f "$folder/.installed" ]] || lock "$2"
+    if [[ ! -f "$folder/.installed" ]]; then
+        echo "installing with $2 into $folder"
+        rm -rf "$folder"
+        "${@:4}" "$folder" >/dev/null 9<&-
+        touch "$folder/.installed"
+    fi
+    [[ -L "$1" ]] || rm -rf "$1"
+    ln -sfT "$folder" "$1"
 }
 
-# Installs packages of conda-forge. The first argument names their folder in artifacts.
-conda() {
-    local folder
-    folder="$(readlink -m "../../artifacts/$1")"
-    [[ -f "$folder/installed" ]] && return
+checksum() {
+    sha256sum | cut -c 1-12
+}
+
+install_modules() {
+    local project="${2%/*}" npm=(npm)
+    mkdir -p "$project"
+    tar --create --directory="$1" --exclude=node_modules . | tar --extract --directory="$project"
+    # Older versions, such as Debian's, misread the overrides that leave out large packages.
+    (("$(npm --version | cut -d . -f 1)" >= 11)) || npm=(npx --yes npm@11)
+    env --chdir="$project" "${npm[@]}" ci --no-audit --no-fund --loglevel error
+}
+
+modules() {
+    packages npm nodejs npm
+    cached "$1/node_modules" npm "${1##*/}-$(checksum <"$1/package-lock.json")/node_modules" install_modules "$1"
+}
+
+create_environment() {
     type micromamba >/dev/null 2>&1 || {
         echo "the tests need micromamba for $1: install that, and run the tests again" >&2
         exit 1
     }
-    echo "installing with micromamba into $folder"
-    rm -rf "$folder"
-    micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "${@:2}" >/dev/null 9<&-
-    touch "$folder/installed"
+    micromamba create --quiet --yes --override-channels --channel conda-forge "${@:2}"
 }
+
+# Installs packages of conda-forge. The first argument names their link in artifacts.
+conda() {
+    cached "../../artifacts/$1" micromamba "$1-$(checksum <<<"$*")" create_environment "$@" --prefix
+}
+
+# Only unpacks the package, since installing it would start a server.
+unpack_promtool() (
+    mkdir -p "$1" && cd "$1"
+    download() { apt-get -qq download promtool 2>/dev/null || apt-get -qq download prometheus; }
+    download || { apt update && download; }
+    dpkg-deb --extract ./*.deb .
+)
 
 pyarrow=(pyarrow-core=25 libarrow-dataset libparquet)
 
 case "${1:-}" in
 kcat | openssl | shellcheck | mypy | curl | jq | strace | clang-format) packages "$1" "$1" ;;
-# Only unpack the package: installing it would start a server.
-promtool)
-    PATH="$PATH:../../artifacts/prometheus/usr/bin" type promtool >/dev/null 2>&1 && exit 0
-    mkdir -p ../../artifacts/prometheus && cd ../../artifacts/prometheus
-    echo "unpacking Debian's promtool into $PWD"
-    download() { apt-get -qq download promtool 2>/dev/null || apt-get -qq download prometheus; }
-    download || { apt update && download; }
-    dpkg-deb --extract ./*.deb .
-    ;;
+promtool) type promtool >/dev/null 2>&1 || cached ../../artifacts/prometheus apt prometheus unpack_promtool ;;
 iproute2) packages ip iproute2 ;;
 debootstrap) packages debootstrap debootstrap debian-archive-keyring ;;
 # Other releases of Debian, with the name-service modules of a desktop. Only root can create them.
 debian-*)
     [[ "$(id -u)" == 0 ]] || exit 0
-    flock --unlock 9
     root="$(./debian-root.sh "${1#debian-}" libnss-myhostname libnss-mdns openssl strace)"
-    ln -sfn "${root##*/}" "../../artifacts/debian/${1#debian-}"
+    mkdir -p ../../artifacts/debian
+    ln -sfn "$root" "../../artifacts/debian/${1#debian-}"
     ;;
 podman)
     packages "podman crun ip iptables" podman crun iproute2 iptables
@@ -125,12 +153,11 @@ wine)
     # The test runs programs for x64.
     [[ "$(uname -m)" == x86_64 ]] || exit 0
     packages "/usr/lib/wine/wine64 ip curl" wine64 iproute2 curl
-    ./windows-runtime.sh 9<&-
+    cached ../../artifacts/windows nuget "windows-$(dotnet --version)" ./windows-runtime.sh
     ;;
-# The compiler's server outlives the build, and must not keep the lock.
-released-*) ./released.sh "${1#released-}" 9<&- ;;
+released-*) ./released.sh "${1#released-}" ;;
 *)
-    sed -n '2,4s/^# //p' "$script" >&2
+    sed -n '2,5s/^# //p' "$script" >&2
     exit 2
     ;;
 esac

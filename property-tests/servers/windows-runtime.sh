@@ -1,12 +1,10 @@
 #!/usr/bin/env bash
-# Lays out .NET for Windows in artifacts/windows, from NuGet's runtime packs, unless it is there.
+# Lays out .NET for Windows in a folder, from NuGet's runtime packs.
+#   `windows-runtime.sh FOLDER`
 #   dotnet/ is the runtime in the version of this SDK. tansu.exe starts the tansu.dll that lies beside it.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../.."
-target="$PWD/artifacts/windows"
-[[ -f "$target/tansu.exe" ]] && exit
-
-echo "installing with NuGet into $target"
+target="${1:?specify an absolute path}"
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 cp global.json "$work"
@@ -24,7 +22,6 @@ dotnet restore --packages packs --disable-build-servers ${NUGET_SOURCE:+--source
     { cat log >&2 && exit 1; }
 
 version="$(basename packs/microsoft.netcore.app.host.win-x64/*)"
-rm -rf "$target"
 for name in Microsoft.NETCore.App Microsoft.AspNetCore.App; do
     mkdir -p "$target/dotnet/shared/$name/$version"
     mv "packs/${name,,}.runtime.win-x64/$version"/runtimes/win-x64/{lib/*,native}/* "$target/dotnet/shared/$name/$version"
