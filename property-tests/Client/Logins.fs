@@ -463,5 +463,5 @@ let tests =
         clientCertificates
         mixedUp
         mskSignatures
-        Layer.slow msk
+        Tier.all msk
     ]

@@ -338,7 +338,7 @@ let private completing (broker: RealBroker) =
 
 let tests =
     let against name (checks: (RealBroker -> unit) list) =
-        Layer.slow (
+        Tier.all (
             testCase name (fun () ->
                 use scratch = new Scratch()
                 use broker = start scratch

@@ -174,4 +174,4 @@ let private nearMisses =
                 names.Head
 
 let tests =
-    testList "saved secrets" [ forms; unclear; nearMisses; Layer.slow passwords ]
+    testList "saved secrets" [ forms; unclear; nearMisses; Tier.all passwords ]

@@ -100,7 +100,7 @@ let private floods: (string * (int -> string * string * string * string)) list =
 ]
 
 let private flooding (name: string, make: int -> string * string * string * string) =
-    (Layer.slow
+    (Tier.all
      << testCase $"a flood from {name} pushes out only itself, by the fold of format level 2")
     <| fun () ->
         let state = ref { Catalog.initial with Level = 2 }

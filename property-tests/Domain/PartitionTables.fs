@@ -91,7 +91,7 @@ let tests =
             (PartitionTable.Empty, ImmutableDictionary<TopicPartition, Partition>.Empty)
             |> Versions.grown (Random seed) 60 change
             |> Seq.iter agree)
-        |> Layer.slow
+        |> Tier.all
 
         testCase "is empty again when all that came have gone"
         <| fun () ->

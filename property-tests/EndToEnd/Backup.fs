@@ -202,10 +202,4 @@ let private inDirectory =
             expectCommitted restored
         })
 
-let tests =
-    testList "backup" [
-        onS3
-        Lane.postgres onPostgres
-        Lane.postgres toPostgres
-        Lane.file inDirectory
-    ]
+let tests = testList "backup" [ onS3; onPostgres; toPostgres; inDirectory ]

@@ -11,8 +11,6 @@ open Expecto
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
-let private rounds = 20
-
 /// Produces numbered records until it is stopped, at most 200 at a time. Returns the acknowledged offsets.
 let private produceUntil
     (stop: CancellationToken)
@@ -50,7 +48,7 @@ let private untilAcknowledged (broker: RealBroker) (acknowledged: ref<int>) (mor
     let target = Volatile.Read(&acknowledged.contents) + more
     broker.Until("the producer goes on", (fun () -> Volatile.Read(&acknowledged.contents) >= target))
 
-let private sigkill =
+let private sigkill (rounds: int) =
     testCaseTask $"an idempotent producer loses, repeats and moves nothing over {rounds} SIGKILLs" (fun () ->
         task {
             use scratch = new Scratch()
@@ -101,4 +99,4 @@ let private sigkill =
                 (broker :> IDisposable).Dispose()
         })
 
-let tests = testList "crashes" [ sigkill ]
+let tests = testList "crashes" [ Tier.ci (sigkill 4); sigkill 20 ]

@@ -189,7 +189,7 @@ let private survive name storageEngine environment (disturb: Random -> int -> Ta
 
 let private postgres =
     lazy
-        (let server = PostgresServer.shared.Value
+        (let server = PostgresServer.Server.Start()
          server, server.NewDatabase())
 
 let private onPostgres =
@@ -212,22 +212,24 @@ let private onPostgres =
 /// Longer than a broker waits for a request to the store.
 let private longPause = TimeSpan.FromSeconds 12.0
 
+let private ownS3 = lazy (S3Server.start ())
+
 let private onS3 =
     survive
         "three brokers on S3, SIGKILLs and a server that hangs"
         (fun () -> Task.FromResult("s3://" + S3Server.freshPlace ()))
         (fun () ->
             task {
-                let! endpoint = S3Server.endpoint ()
+                let! endpoint, _ = ownS3.Value
                 return Map.toList (S3Server.environment endpoint)
             })
         (fun _ round ->
             task {
                 if round = 3 || round = 6 then
-                    do! S3Server.signal "STOP"
+                    do! S3Server.signal ownS3.Value "STOP"
                     do! Task.Delay(if round = 3 then longPause else TimeSpan.FromSeconds 1.0)
-                    do! S3Server.signal "CONT"
+                    do! S3Server.signal ownS3.Value "CONT"
             })
         8
 
-let tests = testList "many brokers" [ Lane.postgres onPostgres; Lane.s3 onS3 ]
+let tests = testList "many brokers" [ onPostgres; onS3 ]

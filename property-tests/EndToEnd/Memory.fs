@@ -210,4 +210,4 @@ let private lazyOnes =
                     (idler :> IDisposable).Dispose()
             })
 
-let tests = testList "memory" [ crowd; Lane.file lazyOnes ]
+let tests = testList "memory" [ crowd; lazyOnes ]

@@ -95,4 +95,4 @@ let private wrongKey =
             Expect.isFalse (said.Contains "c2VjcmV0") "no secret"
         })
 
-let tests = testList "azure" [ Lane.clients twoBrokers; wrongKey ]
+let tests = testList "azure" [ twoBrokers; wrongKey ]

@@ -112,7 +112,7 @@ let private walk =
                 let! ready = http.GetStringAsync $"http://127.0.0.1:{port}/health/ready"
                 Expect.equal ready "ok\n" "ready"
                 let! text = http.GetStringAsync $"http://127.0.0.1:{port}/metrics"
-                let told = MetricsTests.parse text
+                let told = MetricsText.parse text
                 let value series = Map.find series told
                 Expect.equal (value "tansu_topics") 2.0 "topics"
 
@@ -169,7 +169,7 @@ let private slowRequests =
     testCaseTask "slow requests are logged with their parts, and an outage of the store with its length" (fun () ->
         task {
             use scratch = new Scratch()
-            let server = PostgresServer.shared.Value
+            let server = PostgresServer.Server.Start()
             let! database = server.NewDatabase()
 
             use broker =
@@ -221,4 +221,4 @@ let private slowRequests =
             Expect.isFalse hasQuickRequest $"no request under a second is logged:\n{broker.Log}"
         })
 
-let tests = testList "operating" [ walk; Lane.postgres slowRequests ]
+let tests = testList "operating" [ walk; slowRequests ]

@@ -156,9 +156,5 @@ let private onAzure () =
         return "azure://" + AzureServer.freshPlace (), AzureServer.environment endpoint
     }
 
-// In no lane: side by side, nine brokers and their servers overload a small machine.
 let tests =
-    testList "shared history" [
-        undo "S3" onS3
-        OptIn.long "on PostgreSQL and Azure" [ undo "PostgreSQL" onPostgres; undo "Azure" onAzure ]
-    ]
+    testList "shared history" [ undo "S3" onS3; undo "PostgreSQL" onPostgres; undo "Azure" onAzure ]

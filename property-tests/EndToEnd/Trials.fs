@@ -204,9 +204,4 @@ let private stopped =
         untilWithin patience "the brokers end" (fun () -> count sessions = 0L))
 
 let tests =
-    testList "trials of stores" [
-        Layer.quick checker
-        Lane.s3 safe
-        yield! unsafeStores
-        Lane.postgres stopped
-    ]
+    testList "trials of stores" [ Tier.ci checker; safe; yield! unsafeStores; stopped ]

@@ -1,7 +1,6 @@
-/// Runs ESLint on the JavaScript files, shellcheck on its shell scripts, and mypy on the judges of schemas and tables.
+/// Runs the linters and formatters that need no build.
 module Tansu.PropertyTests.Scripts
 
-open System.Diagnostics
 open System.IO
 open System.Text.RegularExpressions
 open Expecto
@@ -15,33 +14,27 @@ let private isShellScript (path: string) =
        |> Seq.truncate 1
        |> Seq.exists (fun line -> Regex.IsMatch(line, @"^#!.*\b(ba|da)?sh\b"))
 
-/// Runs a checker in the repository with a text as its input. Returns its exit code and its output.
-let private run (command: string list) (input: string) =
-    use checker =
-        Process.Start(
-            ProcessStartInfo(
-                command.Head,
-                command.Tail,
-                WorkingDirectory = Machine.repository,
-                RedirectStandardInput = true,
-                RedirectStandardOutput = true
-            )
-        )
-
-    checker.StandardInput.Write input
-    checker.StandardInput.Close()
-    let output = checker.StandardOutput.ReadToEnd()
-    checker.WaitForExit()
-    checker.ExitCode, output
+let private run = Machine.runCommand
 
 let private expectClean (command: string list) (isChecked: string -> bool) =
     let files = Machine.filesBelow "" |> List.filter isChecked |> List.except exempt
     Expect.isNonEmpty files "the files to check"
-    let exitCode, output = run (command @ files) ""
-    Expect.equal exitCode 0 output
+    Machine.expectSuccess (command @ files) |> ignore
 
 let tests =
     testList "scripts" [
+        testCase "F# files pass Fantomas"
+        <| fun () -> expectClean [ ".ci/quickly"; "dotnet"; "fantomas"; "--check" ] _.EndsWith(".fs")
+
+        // Checking the order of imports too would take minutes, since it loads all projects. `./test sources` does.
+        testCase "C# files pass dotnet format whitespace"
+        <| fun () ->
+            let format =
+                ".ci/quickly dotnet format whitespace . --folder --verify-no-changes --include"
+
+            expectClean (List.ofArray (format.Split ' ')) (fun path ->
+                Regex.IsMatch(path, @"^(Tansu\.(?!Codec/Generated)|benchmarks).*\.cs$"))
+
         testCase "JavaScript files pass ESLint"
         <| fun () ->
             Machine.need "eslint"
@@ -102,3 +95,4 @@ let tests =
 
             expectClean mypy (fun path -> Regex.IsMatch(path, @"^property-tests/(Schemas|Lake/Readers|Images)/.*\.py$"))
     ]
+    |> Tier.ci

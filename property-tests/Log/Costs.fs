@@ -512,4 +512,6 @@ let private groups =
     ]
 
 let tests =
-    testSequenced (testList "costs on s3" [ flushes; groups; starting; creating; Layer.slow restarting ])
+    testList "costs on s3" [ flushes; groups; starting; creating; Tier.all restarting ]
+    |> testSequenced
+    |> Tier.ci

@@ -86,4 +86,4 @@ let tests =
             for name, (left, acknowledged) in List.distinctBy snd cases do
                 do! inspect name left (fun root -> withMember root (expectRecords written acknowledged))
         })
-    |> Layer.slow
+    |> Tier.all

@@ -11,5 +11,5 @@ let run makeTests commands argv =
     if not Invariant.IsChecked then
         failwith "an invariant was stated before the tests began, so none is checked"
 
-    Invariant.add_Broken (fun broken -> Runner.failRun $"{broken.Message}\n{System.Environment.StackTrace}")
+    Invariant.add_Broken (fun broken -> Job.failRun $"{broken.Message}\n{System.Environment.StackTrace}")
     Runner.run makeTests commands argv

@@ -110,7 +110,7 @@ type RealBroker private (broker: Process, lines: ConcurrentQueue<string>, starte
             lines.Enqueue line
 
             if line.Contains "An invariant is broken" then
-                Runner.failRun $"a broker says: {line}"
+                Job.failRun $"a broker says: {line}"
 
         let onLine (line: string | null) =
             match line with

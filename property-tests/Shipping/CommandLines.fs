@@ -186,7 +186,6 @@ let tests =
                     let! ran = runBy [ Native.program.Value ] scratch.Path [] arguments
                     Expect.equal (ran.exitCode, ran.output, ran.error) (exitCode, expected.Output, expected.Error) line
             })
-        |> Lane.file
 
         testCaseTask "every flag of the broker is taken" (fun () ->
             task {

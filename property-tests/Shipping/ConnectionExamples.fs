@@ -60,10 +60,7 @@ let tests =
     testList "the connection example produces over TLS and SASL" [
         testCase "with Java"
         <| fun () ->
-            let home = OptIn.require "KAFKA_HOME"
-            Machine.need "java"
-
-            $"java -cp '{home}/libs/*' org.apache.kafka.tools.ConsoleProducer --bootstrap-server localhost:9092 \
+            $"java -cp '{Jars.kafka ()}' org.apache.kafka.tools.ConsoleProducer --bootstrap-server localhost:9092 \
               --topic orders --command-config client.properties"
             |> expectProduces "client.properties" (example "Java")
 
@@ -86,5 +83,4 @@ let tests =
             $"NODE_PATH='{Machine.repository}/property-tests/clients/node_modules' node client.js"
             |> expectProduces "client.js" (example "Node" + nodeProducer)
     ]
-    |> testSequenced
-    |> Layer.slow
+    |> Tier.all

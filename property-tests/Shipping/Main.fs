@@ -3,11 +3,13 @@ module Tansu.Tests.Shipping.Main
 open Tansu.PropertyTests
 
 let tests () = [
-    Documentation.tests
-    Testing.Tests.tests
-    StoredData.Opening.tests
+    Tier.ci Documentation.tests
+    Tier.ci Testing.Tests.tests
+    Tier.ci StoredData.Opening.tests
     StoredData.Upgrading.tests
     Shipping.Tests.tests
+    Shipping.Sources.tests
+    Shipping.Hosts.Dockerfile.tests
 ]
 
 let commands () =

@@ -4,29 +4,28 @@ module Tansu.PropertyTests.Shipping.Tests
 open Expecto
 open Tansu.PropertyTests
 
-/// Run one after another: each test starts processes, and the machine may be small.
 let tests =
-    testSequenced (
-        testList "native program" [
-            Binary.tests
-            CommandLines.tests
-            Roots.tests
-            Hosts.HostFiles.tests
-            Footprint.tests
-            Layer.quick Launching.publishing
-            Launching.tests
-            Layer.quick TestScript.tests
-            FirstHour.tests
-            testList "packages" [
-                Layer.quick Packages.Notices.tests
-                Packages.Publishing.tests
-                Packages.Installing.tests
-                Packages.Portable.tests
-                Packages.Debian.tests
-                Hosts.Containers.tests
-                Hosts.KafkaImage.tests
-                Chart.Releases.tests
-            ]
+    testList "native program" [
+        Binary.tests
+        CommandLines.tests
+        // The name server's address is also that of the containers' tests.
+        testSequencedGroup "packages" Roots.tests
+        Hosts.HostFiles.tests
+        testSequenced Footprint.tests
+        Tier.ci Launching.publishing
+        // The launcher's tests change the age of the binary that the others use.
+        testSequenced Launching.tests
+        FirstHour.tests
+        testList "packages" [
+            Tier.ci Packages.Notices.tests
+            Packages.Publishing.tests
+            Packages.Installing.tests
+            Packages.Portable.tests
+            Packages.Debian.tests
+            Hosts.Containers.tests
+            Hosts.KafkaImage.tests
+            Chart.Releases.tests
         ]
-    )
-    |> Layer.slow
+        |> testSequencedGroup "packages"
+    ]
+    |> Tier.all

@@ -3,10 +3,10 @@ module Tansu.Tests.Simulation.Main
 open Tansu.PropertyTests
 
 let tests () = [
-    Simulation.Tests.tests
-    Simulation.ClientRuns.Tests.tests
-    Simulation.ClientRuns.HealthyHour.tests
-    Simulation.LeaseRaceTests.tests
+    JobQueue.background Simulation.Tests.tests
+    JobQueue.background Simulation.ClientRuns.Tests.tests
+    Tier.all Simulation.ClientRuns.HealthyHour.tests
+    JobQueue.background (Tier.ci Simulation.LeaseRaceTests.tests)
 ]
 
 let commands () =

@@ -208,9 +208,12 @@ let private live (cluster: Cluster) (main: Process) =
 /// The first seeds of two ranges, without and with a standby, in which a suspension freezes both clocks.
 let frozenSeeds = [ 1_500_000_000; Moves.firstSeed + 100_000_000 ]
 
+/// The size of each of those ranges.
+let frozenSeedCount = 10_000_000
+
 let private hasFrozenClocks seed =
     frozenSeeds
-    |> List.exists (fun first -> seed >= first && seed - first < 10_000_000)
+    |> List.exists (fun first -> seed >= first && seed - first < frozenSeedCount)
 
 let private runCluster (isTold: bool) (trial: Trial) =
     let race, seed = LeaseRaces.named trial.ControlName, trial.Seed

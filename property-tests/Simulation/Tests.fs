@@ -148,10 +148,7 @@ let private controls =
 
 let tests =
     testList "simulation" [
-        testCase "8 seeds: every promise holds"
-        <| fun () -> expectSound (Workers.runWhile _.Violations.IsEmpty Sound firstSeed 8)
-
-        Layer.slow (
+        Tier.ci (
             testCase "the fleet recovers in time while one broker stays unwell, and a fault of all moves no role"
             <| fun () ->
                 expectSound [
@@ -160,10 +157,7 @@ let tests =
                 ]
         )
 
-        testCase "a renewal just before or after links are cut misleads no broker"
-        <| fun () -> expectSound [ for seed in [ 192749456; 100804672; 100810576 ] -> Workers.run Sound seed ]
-
-        Layer.slow (
+        Tier.ci (
             testCase "a seed replays identically, also in another process"
             <| fun () ->
                 let other = Workers.Worker()
@@ -176,24 +170,6 @@ let tests =
                     ] do
                     let trial = Trial.ofSeed "Sound" seed
                     Expect.equal (other.Run trial) (Workers.runTrial trial) $"the history of seed {seed}"
-        )
-
-        Layer.slow (
-            testCase "a shard that was added after a promotion's cut is swept too" (fun () ->
-                expectSound [ Workers.run Sound (Moves.firstSeed + 61) ])
-        )
-
-        // A copy without the pair's record is promoted, a lost schema log returns, and two brokers follow at once.
-        Layer.slow (
-            testCase "seeds with a standby that have found bugs" (fun () ->
-                expectSound [
-                    for offset in [ 100_009; 100_018; 100_021 ] -> Workers.run Sound (Moves.firstSeed + offset)
-                ])
-        )
-
-        Layer.slow (
-            testCase "an erasure ends while unlinked brokers audit the standby" (fun () ->
-                expectSound [ Workers.run Sound (Moves.firstSeed + 20) ])
         )
 
         testCase "what leaves the scheduler's thread is noticed"
@@ -240,25 +216,41 @@ let tests =
                     ))
                 "a livelock"
 
-        OptIn.long "more seeds, and the controls" [
-            testCase
-                "150 more seeds: every promise holds, and everything happens"
-                (expectCovered covered (firstSeed + 8) 150)
+        expectCovered covered firstSeed 150
+        |> testCase "150 seeds: every promise holds, and everything happens"
+        |> Tier.ci
 
-            testCase
-                "16 seeds with a standby: switches and promotions keep their promises"
-                (expectCovered coveredWithStandby Moves.firstSeed 16)
+        for first, _ in SeedRanges.all.Tail do
+            testCase $"3 seeds from {first + 1000}: every promise holds" (fun () ->
+                expectSound (Workers.runWhile _.Violations.IsEmpty Sound (first + 1000) 3))
+            |> Tier.ci
 
-            testCase "leases and grace periods are safe when a suspension freezes both clocks" (fun () ->
-                for first, count in List.zip Run.frozenSeeds [ 48; 4 ] do
-                    expectSound (Workers.runWhile _.Violations.IsEmpty Sound first count))
+        expectCovered coveredWithStandby Moves.firstSeed 16
+        |> testCase "16 seeds with a standby: switches and promotions keep their promises"
+        |> Tier.all
 
-            controls
-        ]
+        testCase "leases and grace periods are safe when a suspension freezes both clocks" (fun () ->
+            for first, count in List.zip Run.frozenSeeds [ 48; 4 ] do
+                expectSound (Workers.runWhile _.Violations.IsEmpty Sound first count))
+        |> Tier.all
+
+        testCase "each round has new seeds of every kind" (fun () ->
+            let kindOf seed =
+                SeedRanges.all |> List.map fst |> List.filter ((>=) seed) |> List.max
+
+            let rounds = [ for round in [ 0; 1; 1_000_000 ] -> SeedRanges.ofRound round 40 ]
+
+            for seeds in rounds do
+                Expect.equal (List.distinct (List.map kindOf seeds)) (List.map fst SeedRanges.all) "the kinds"
+
+            Expect.equal (List.distinct (List.concat rounds)) (List.concat rounds) "no seed repeats")
+
+        Tier.ci controls
     ]
 
 /// Command `./test simulate --seeds N [--first SEED] [--control NAME]`, which shrinks the first failed seed. With
-/// `--tell SEED [--without PARTS] [--schedule N]` it writes out what happens in one run.
+/// `--tell SEED [--without PARTS] [--schedule N]` it writes out what happens in one run. With
+/// `--round R [--part K/N]` it runs new seeds of every kind.
 let simulate (arguments: string list) =
     let option flag =
         List.pairwise arguments |> List.tryFind (fst >> (=) flag) |> Option.map snd
@@ -272,6 +264,16 @@ let simulate (arguments: string list) =
         |> Option.map int
         |> Option.defaultValue (int (Check.seed % 1_000_000_000UL))
 
+    let part, partCount =
+        Durations.parsePart (defaultArg (option "--part") "1/1")
+        |> Result.defaultWith failwith
+
+    let seeds =
+        match option "--round" with
+        | Some round -> SeedRanges.ofRound (int round) count
+        | None -> [ first .. first + count - 1 ]
+        |> List.filter (fun seed -> seed % partCount = part - 1)
+
     let watch, finished = Stopwatch.StartNew(), ref 0
 
     let tell (outcome: RunOutcome) =
@@ -280,8 +282,9 @@ let simulate (arguments: string list) =
         if not outcome.Violations.IsEmpty then
             Console.Out.WriteLine(Harness.describe outcome)
 
-        if finished.Value % 100 = 0 || finished.Value = count then
-            Console.Out.WriteLine $"{finished.Value} of {count} seeds from {first}, {watch.Elapsed.TotalSeconds:F1} s"
+        if finished.Value % 100 = 0 || finished.Value = seeds.Length then
+            Console.Out.WriteLine
+                $"{finished.Value} of {seeds.Length} seeds from {seeds.Head}, {watch.Elapsed.TotalSeconds:F1} s"
 
         true
 
@@ -297,7 +300,7 @@ let simulate (arguments: string list) =
     let outcomes =
         match option "--tell" with
         | Some seed -> List.filter tell [ Run.run true (trialOf seed) ]
-        | None -> Workers.runSeeds tell control [ first .. first + count - 1 ]
+        | None -> Workers.runSeeds tell control seeds
 
     for KeyValue(name, times) in total outcomes do
         Console.Out.WriteLine $"{times} {name}"

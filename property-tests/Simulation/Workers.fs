@@ -20,11 +20,13 @@ let serve (_: string list) =
 
     0
 
-/// Child process, which lasts as long as this one.
+/// Child process, which lasts as long as this one. It has clocks of its own, so it can wait for idle CPUs.
 type Worker() =
     let child =
         lazy
-            (let start = ProcessStartInfo("dotnet", [ Machine.runner; command ])
+            (let start =
+                ProcessStartInfo("chrt", [ "--idle"; "0"; "dotnet"; Machine.runner; command ])
+
              start.RedirectStandardInput <- true
              start.RedirectStandardOutput <- true
              // A youngest generation of 64 MiB makes runs a third faster.
@@ -32,11 +34,14 @@ type Worker() =
              Diagnostics.Process.Start start)
 
     member _.Run(trial: Trial) =
+        let before = child.Value.TotalProcessorTime
         child.Value.StandardInput.WriteLine(JsonSerializer.Serialize trial)
 
         match child.Value.StandardOutput.ReadLine() with
         | null -> failwith $"the process has died: {Trial.command trial}"
-        | line -> JsonSerializer.Deserialize<RunOutcome> line
+        | line ->
+            Job.addCpuTime (child.Value.TotalProcessorTime - before)
+            JsonSerializer.Deserialize<RunOutcome> line
 
 let private idle =
     let all = List.init Environment.ProcessorCount (fun _ -> Worker())

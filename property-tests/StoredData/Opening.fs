@@ -361,12 +361,13 @@ let private coveredKinds =
 
 let tests =
     testList "stored data" [
-        covered
+        // The result changes only with a new archive or level.
+        Tier.all covered
         coveredKinds
         Shelving.tests
         for kept in all do
             match Pairs.tryFind kept.Name with
-            | Some pair -> Layer.slow (opensPair kept pair)
+            | Some pair -> opensPair kept pair
             | None when kept.Name = "site" -> opensSite kept
             | None -> opens kept
 

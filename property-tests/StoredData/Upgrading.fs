@@ -23,11 +23,7 @@ let private releases = [ 1, "7038a09"; 2, "c97b0d2f"; 3, "169addf7"; 4, "de5340b
 let private releasedProgram (commit: string) =
     Machine.need $"released-{commit}"
 
-    // Skip profiling and most recompiling, as .ci/quickly does, since the processes are short-lived.
     [
-        "env"
-        "DOTNET_TieredPGO=0"
-        "DOTNET_TC_CallCountThreshold=1000"
         "dotnet"
         IO.Path.Combine(Machine.repository, "artifacts", "released", commit, "tansu.dll")
     ]
@@ -405,25 +401,16 @@ let private pairing (commit: string) =
         })
 
 let tests =
-    let last = List.last releases
-
     testList "upgrading" [
-        Lane.postgres sharing
-        Lane.file (pairing (snd last))
-        Lane.file (on last "file")
-        // The last release keeps its data objects on S3 here.
-        Lane.postgres (on last "postgres")
+        sharing
 
-        // Each release takes minutes to build.
-        OptIn.long "earlier releases, and S3" [
-            Lane.s3 (on last "s3")
+        for level, commit as release in releases do
+            on release "file"
+            on release "s3"
+            // Each release takes minutes to build. The last one keeps its data objects on S3 here.
+            on release "postgres" |> if release = List.last releases then Tier.ci else id
 
-            for level, commit as release in List.except [ last ] releases do
-                Lane.file (on release "file")
-                Lane.postgres (on release "postgres")
-                Lane.s3 (on release "s3")
-
-                if level >= StandbyRules.Level then
-                    Lane.file (pairing commit)
-        ]
+            if level >= StandbyRules.Level then
+                pairing commit
     ]
+    |> Tier.all

@@ -46,6 +46,31 @@ let rec filesBelow (folder: string) : string list = [
             yield! filesBelow (Path.GetRelativePath(repository, inner))
 ]
 
+/// Runs a command in the repository with a text as its input. Returns its exit code, and its output and errors.
+let runCommand (command: string list) (input: string) =
+    use child =
+        Process.Start(
+            ProcessStartInfo(
+                "sh",
+                [ "-c"; "exec \"$@\" 2>&1"; "sh" ] @ command,
+                WorkingDirectory = repository,
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true
+            )
+        )
+
+    child.StandardInput.Write input
+    child.StandardInput.Close()
+    let output = child.StandardOutput.ReadToEnd()
+    child.WaitForExit()
+    child.ExitCode, output
+
+/// Returns the output of a command, and fails the test if the command fails.
+let expectSuccess (command: string list) =
+    match runCommand command "" with
+    | 0, output -> output
+    | exitCode, output -> Expecto.Tests.failtest $"{output.TrimEnd()}\nexit code {exitCode}"
+
 let private prepared = ConcurrentDictionary<string list, Lazy<unit>>()
 
 /// Runs a script of the repository, only once for each run of the tests. The script prints what it does.
@@ -59,9 +84,9 @@ let private prepare (command: string list) =
 
     prepared.GetOrAdd(command, lazy (run ())).Value
 
-/// Installs a server or a client that `servers/install.sh` knows, unless it is there. Ends the test in a quick run.
+/// Installs a server or a client that `servers/install.sh` knows, unless it is there.
 let need (name: string) =
-    Layer.needs name
+    Job.requireTier Tier.Ci name
     prepare [ "property-tests/servers/install.sh"; name ]
 
 /// Installs a program if it is one of the clients that tests run.
@@ -72,9 +97,9 @@ let needClient (program: string) =
     | "node" -> need "kafkajs"
     | _ -> ()
 
-/// Publishes the native program if it is older than its sources. Returns its path. Ends the test in a quick run.
+/// Publishes the native program if it is older than its sources. Returns its path.
 let nativeProgram () =
-    Layer.needs "the native program"
+    Job.requireTier Tier.All "the native binary"
     prepare [ "publish"; "program" ]
     Path.Combine(repository, "artifacts", "tansu")
 

@@ -22,10 +22,3 @@ let omittedWithout (variable: string) (name: string) =
     match tryValue variable with
     | Some _ -> testList name []
     | None -> testCase name (fun () -> require variable |> ignore)
-
-/// Leaves tests that take minutes of CPU time to the nightly run and to releases. Other runs list them under this name.
-let long (name: string) (tests: Test list) =
-    match tryValue "LONG_TESTS" with
-    | Some _ -> TestList(tests, Normal)
-    | None -> omittedWithout "LONG_TESTS" name
-    |> Layer.slow

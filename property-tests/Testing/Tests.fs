@@ -10,5 +10,5 @@ let tests =
         Faults.tests
         Clock.tests
         Helpers.tests
-        Layer.slow (testSequenced Samples.tests)
+        Tier.all (JobQueue.heavy Samples.tests)
     ]

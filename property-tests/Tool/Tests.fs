@@ -16,41 +16,40 @@ let tests =
         SavedProfiles.tests
         Histories.tests
         KafkaVariables.tests
-        testSequenced (
-            testList "against brokers" [
-                Clients.tests
-                Fetchers.tests
-                Logins.tests
-                Topics.tests
-                Groups.tests
-                ShareGroups.tests
-                Layer.slow MirrorVerdicts.tests
-                Layer.slow StreamsGroups.tests
-                Layer.slow DailyJobs.tests
-                Configs.tests
-                Users.tests
-                Acls.tests
-                SchemaJobs.tests
-                Guarding.tests
-                Failures.tests
-                SavedSecrets.tests
-                DailyHabits.tests
-                Cats.tests
-                Layer.slow SchemaCats.tests
-                Layer.slow CatMishaps.tests
-                Layer.slow Measuring.tests
-                Dumping.tests
-                Layer.slow Checking.tests
-                Erasing.tests
-                DataStoreJobs.tests
-                Undoing.tests
-                Layer.slow ReturningTables.tests
-                Asking.tests
-                Copying.tests
-                Layer.slow CopyStatus.tests
-                ClusterFiles.tests
-                Layer.slow KafkaImages.tests
-                Layer.slow KafkaTools.tests
-            ]
-        )
+        testList "against brokers" [
+            Clients.tests
+            Fetchers.tests
+            Logins.tests
+            Topics.tests
+            Groups.tests
+            Tier.all ShareGroups.tests
+            Tier.all MirrorVerdicts.tests
+            Tier.all StreamsGroups.tests
+            Tier.all DailyJobs.tests
+            Configs.tests
+            Users.tests
+            Acls.tests
+            SchemaJobs.tests
+            Tier.all Guarding.tests
+            Failures.tests
+            SavedSecrets.tests
+            DailyHabits.tests
+            Cats.tests
+            Tier.all SchemaCats.tests
+            Tier.all CatMishaps.tests
+            Tier.all Measuring.tests
+            Tier.all Dumping.tests
+            Tier.all Checking.tests
+            Erasing.tests
+            Tier.all DataStoreJobs.tests
+            Undoing.tests
+            Tier.all ReturningTables.tests
+            Tier.all Asking.tests
+            Copying.tests
+            Tier.all CopyStatus.tests
+            ClusterFiles.tests
+            Tier.all KafkaImages.tests
+            Tier.all KafkaTools.tests
+        ]
+        |> Tier.ci
     ]

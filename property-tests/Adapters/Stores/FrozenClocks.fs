@@ -6,6 +6,7 @@ open System.Net.Http
 open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.S3Server
 
@@ -346,5 +347,5 @@ let tests =
         azureSignatures
         for isAzure in [ false; true ] do
             for hasDates in [ true; false ] do
-                logTests isAzure hasDates
+                logTests isAzure hasDates |> if isAzure then Tier.ci else id
     ]

@@ -216,7 +216,7 @@ let tests =
         backpressure
         relayed "a dropped pool of S3 costs one failed write" patient (fun _ -> survivesDrop)
         retiredConnection
-        droppedPostgres
-        Layer.slow progressing
-        Layer.slow partialFetch
+        Tier.ci droppedPostgres
+        Tier.all progressing
+        Tier.all partialFetch
     ]

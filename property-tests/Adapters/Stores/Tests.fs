@@ -4,6 +4,7 @@ module Tansu.PropertyTests.Stores.Tests
 open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Stores
 
 let private severalBrokers =
@@ -31,28 +32,28 @@ let tests =
         Contract.contract ("memory", fun () -> Task.FromResult<IStore>(new MemoryStore()))
         Contract.contract ("two stores", twoStores)
         Contract.contract ("file", Helpers.temporaryFileStore)
-        Contract.contract ("postgres", Postgres.make)
-        Contract.contract ("postgres behind a pooler", PostgresPoolers.make)
-        Contract.contract ("s3", S3Server.fresh)
-        Contract.contract ("azure", AzureServer.fresh)
+        Tier.ci (Contract.contract ("postgres", Postgres.make))
+        Tier.ci (Contract.contract ("postgres behind a pooler", PostgresPoolers.make))
+        Tier.ci (Contract.contract ("s3", S3Server.fresh))
+        Tier.ci (Contract.contract ("azure", AzureServer.fresh))
         severalBrokers
         testList "file" [
-            FileRecovery.tests
+            Tier.ci FileRecovery.tests
             FileFaults.tests
             FileSpares.tests
             FileModes.tests
             FileOwners.tests
-            FileModel.tests
+            Tier.ci FileModel.tests
             FileDurability.tests
         ]
-        Postgres.tests
+        Tier.ci Postgres.tests
         PostgresUrls.tests
-        PostgresPoolers.tests
-        PostgresHosts.tests
-        PostgresRollbacks.tests
-        PostgresProviders.tests
-        PostgresFunctions.tests
-        PostgresLimits.tests
+        Tier.ci PostgresPoolers.tests
+        Tier.ci PostgresHosts.tests
+        Tier.ci PostgresRollbacks.tests
+        Tier.ci PostgresProviders.tests
+        Tier.ci PostgresFunctions.tests
+        Tier.ci PostgresLimits.tests
         Azure.tests
         AzureListings.tests
         AzureTokens.tests
@@ -64,18 +65,18 @@ let tests =
             S3Forms.tests
             S3Providers.tests
             S3Accounts.tests
-            S3Opening.tests
-            S3Signing.tests
-            S3Logs.tests
-            S3Ranges.tests
-            S3Faults.tests
+            Tier.ci S3Opening.tests
+            Tier.ci S3Signing.tests
+            Tier.ci S3Logs.tests
+            Tier.ci S3Ranges.tests
+            Tier.ci S3Faults.tests
             S3Twins.tests
             S3Cancelling.tests
-            S3Unwell.tests
-            S3Trims.tests
+            Tier.ci S3Unwell.tests
+            Tier.ci S3Trims.tests
             S3MissedRestores.tests
-            S3Regions.tests
+            Tier.ci S3Regions.tests
             S3ETags.tests
-            S3Products.tests
+            Tier.all S3Products.tests
         ]
     ]

@@ -11,6 +11,7 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 
 let private capacity = 1024L * 1024L
@@ -100,6 +101,7 @@ let tests =
                 let! _ = desk.Create("t", 1500, [])
                 do! flood desk 1500 30L
             })
+        |> Tier.ci
 
         testCaseTask "a broker shortens its index itself if the shard's leader has more memory" (fun () ->
             task {

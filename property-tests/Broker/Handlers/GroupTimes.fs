@@ -6,6 +6,7 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.GroupRig
 open Tansu.PropertyTests.Handlers.GroupRequests
 
@@ -346,6 +347,7 @@ let private retention =
             let! state = stateOf node "group"
             Expect.equal state "Dead" "after it"
         })
+    |> Tier.ci
 
 let private rebalances =
     testList "a rebalance" [

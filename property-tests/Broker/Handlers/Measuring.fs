@@ -12,6 +12,7 @@ open Tansu.Host.Network
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.GroupRig
 open Tansu.PropertyTests.Host
@@ -63,7 +64,7 @@ let private histograms =
                     .ToString()
 
             Expect.equal
-                (MetricsTests.parse text)
+                (MetricsText.parse text)
                 (Map.ofList [
                     "h_seconds_bucket{a=\"b\",le=\"0.001\"}", 1.0
                     "h_seconds_bucket{a=\"b\",le=\"2.5\"}", 1.0
@@ -108,7 +109,7 @@ let private told =
                 Expect.equal committed.Topics[0].Partitions[0].ErrorCode ErrorCode.None "committed"
                 // A log's loop measures a commit after the reply, and only then takes a request to catch up.
                 do! desk.Broker.Cluster.CatchUpAsync patience
-                let told = MetricsTests.parse (metrics.Write())
+                let told = MetricsText.parse (metrics.Write())
                 let value series = Map.find series told
                 Expect.equal (value "tansu_requests_total{api=\"Produce\"}") 4.0 "requests"
                 Expect.isGreaterThan (value "tansu_request_bytes_total{api=\"Produce\"}") 300.0 "bytes in"
@@ -147,7 +148,7 @@ let private readiness =
                 way.IsCut <- true
                 let! problem = metrics.ProblemAsync()
                 Expect.equal problem "the store is unavailable" "cut off"
-                let told = MetricsTests.parse (metrics.Write())
+                let told = MetricsText.parse (metrics.Write())
                 Expect.isGreaterThan told["tansu_store_errors_total{operation=\"read_entries\"}"] 0.0 "counted"
                 way.IsCut <- false
                 // The logs' pause after a failed read must not use up the probe's time.
@@ -158,6 +159,7 @@ let private readiness =
                 let! problem = metrics.ProblemAsync()
                 Expect.equal problem "stopping" "on its way out"
             }))
+    |> Tier.ci
 
 /// StoreOutage measures an outage by the broker's requests, and reports its length once the store answers again.
 let private outages =

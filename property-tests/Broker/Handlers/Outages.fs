@@ -8,6 +8,7 @@ open Expecto
 open Tansu.Engine
 open Tansu.Log
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.GroupRig
 open Tansu.PropertyTests.Replica.Rig
@@ -106,6 +107,7 @@ let tests =
 
                 do! goesOnAt store server.Freeze server.Thaw
             })
+        |> Tier.ci
 
         testCaseTask "of an S3 server that refuses everything" (fun () ->
             task {
@@ -118,4 +120,5 @@ let tests =
                         (fun () -> mock.Rule <- fun _ -> S3Mock.Refuse(503, "ServiceUnavailable"))
                         (fun () -> mock.Rule <- fun _ -> S3Mock.Serve)
             })
+        |> Tier.ci
     ]

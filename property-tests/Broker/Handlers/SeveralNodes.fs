@@ -11,6 +11,7 @@ open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
 
@@ -446,6 +447,7 @@ let private together =
                 do! expect back [ 1; 2; 1; 2; 2; 2 ] "with node 2 again"
                 do! kill back
             })
+        |> Tier.ci
 
         twoTest "take assignments that name either of them, or both" (fun _ _ one _ ->
             task {

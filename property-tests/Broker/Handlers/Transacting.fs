@@ -6,6 +6,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig
 open Tansu.PropertyTests.Stores
@@ -274,6 +275,7 @@ let private costs =
                         Expect.equal (one, fifty) (expected, expected) "PUTs"
                         do! close desk
                     })
+            |> Tier.ci
 
         brokersTest "an idle cluster writes nothing, whatever transactional ids there are" 1 3 (fun desks ->
             task {

@@ -12,6 +12,7 @@ open Tansu.Engine.Transactions
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Handlers.Desk
@@ -324,6 +325,7 @@ let private timedOut =
                 Expect.equal (baseOffsets polled.Responses[0].Partitions[0]) [ 1L ] "the marker"
                 do! close other
             })
+        |> Tier.ci
 
         testCaseTask "is found by itself within seconds" (fun () ->
             task {

@@ -58,7 +58,7 @@ let private queue =
 
             Expect.isFalse isOld "an earlier password"
         })
-    |> Layer.slow
+    |> Tier.all
 
 let private delays =
     testCase "each failed login of an address doubles the time until the answer, and a right one ends that"

@@ -14,6 +14,7 @@ open Tansu.Domain
 open Tansu.Broker.Login
 open Tansu.Broker.Network
 open Tansu.PropertyTests
+open Tansu.PropertyTests.Host.TokenIssuer
 
 let private catalogWith (users: (string * ScramMechanism * ScramKeys) list) =
     let users =
@@ -179,52 +180,6 @@ let private stored =
         Expect.isTrue (back.Match(ScramMechanism.Sha512, "secret")) "the same"
         Expect.isFalse (back.Match(ScramMechanism.Sha512, "other")) "another password"
 
-/// Name of the issuer in tokens.
-let private issuer = "https://issuer.example"
-
-/// An issuer of tokens with one key, and the broker's side with a file of public keys.
-type Issuer(directory: string) =
-    let path = Path.Combine(directory, "jwks.json")
-    let mutable key = ECDsa.Create ECCurve.NamedCurves.nistP256
-    let mutable id = "first"
-
-    let encode (bytes: byte array) =
-        Base64Url.EncodeToString(ReadOnlySpan bytes)
-
-    member _.Publish() =
-        let point = key.ExportParameters(false).Q
-
-        File.WriteAllText(
-            path,
-            $$"""{"keys":[{"kty":"EC","crv":"P-256","kid":"{{id}}","x":"{{encode point.X}}","y":"{{encode point.Y}}"},{"kty":"oct","k":"AA"}]}"""
-        )
-
-    member this.Renew newId =
-        key <- ECDsa.Create ECCurve.NamedCurves.nistP256
-        id <- newId
-        this.Publish()
-
-    member _.Url = Uri path
-
-    /// Signs claims. The header may lie about the algorithm.
-    member _.Sign(claims: string, ?algorithm: string) =
-        let header = $$"""{"alg":"{{defaultArg algorithm "ES256"}}","kid":"{{id}}"}"""
-
-        let signed =
-            $"{encode (Encoding.UTF8.GetBytes header)}.{encode (Encoding.UTF8.GetBytes claims)}"
-
-        let signature =
-            key.SignData(Encoding.ASCII.GetBytes signed, HashAlgorithmName.SHA256)
-
-        $"{signed}.{encode signature}"
-
-let private seconds (offset: int) =
-    DateTimeOffset.UtcNow.AddSeconds(float offset).ToUnixTimeSeconds()
-
-/// Claims for the user `anna` that expire after this many seconds, with more claims.
-let claims (expires: int) (rest: string) =
-    $$"""{"sub":"anna","iss":"{{issuer}}","aud":["tansu","other"],"exp":{{seconds expires}}{{rest}}}"""
-
 let private tokens =
     testCase "tokens: signature, issuer, audience, times and the user's claim are checked"
     <| fun () ->
@@ -235,7 +190,7 @@ let private tokens =
         let source = TokenKeySource(issuing.Url, log, TimeProvider.System)
 
         let settings =
-            TokenSettings(Keys = issuing.Url, Issuer = issuer, Audiences = [ "first"; "tansu" ])
+            TokenSettings(Keys = issuing.Url, Issuer = issuerName, Audiences = [ "first"; "tansu" ])
 
         let tell (settings: TokenSettings) (token: string) =
             answer (BearerExchange(settings, source, TimeProvider.System)) $"n,,\001auth=Bearer {token}\001\001"
@@ -255,12 +210,14 @@ let private tokens =
         for name, token, cause in
             [
                 "expired", issuing.Sign(claims -60 ""), "expired"
-                "too early", issuing.Sign(claims 600 $",\"nbf\":{seconds 300}"), "not valid yet"
+                "too early", issuing.Sign(claims 600 $",\"nbf\":{secondsFromNow 300}"), "not valid yet"
                 "never expires",
-                issuing.Sign $$"""{"sub":"anna","iss":"{{issuer}}","aud":"tansu"}""",
+                issuing.Sign $$"""{"sub":"anna","iss":"{{issuerName}}","aud":"tansu"}""",
                 "no expiration time"
-                "a text as the end", issuing.Sign $$"""{"sub":"anna","exp":"{{seconds 60}}"}""", "malformed"
-                "another issuer", issuing.Sign((claims 60 "").Replace(issuer, issuer + "/")), "wrong token issuer"
+                "a text as the end", issuing.Sign $$"""{"sub":"anna","exp":"{{secondsFromNow 60}}"}""", "malformed"
+                "another issuer",
+                issuing.Sign((claims 60 "").Replace(issuerName, issuerName + "/")),
+                "wrong token issuer"
                 "another audience", issuing.Sign((claims 60 "").Replace("tansu", "tansu/")), "wrong token audience"
                 "no user", issuing.Sign((claims 60 "").Replace("sub", "name")), "missing the claim sub"
                 "a number as the user", issuing.Sign((claims 60 "").Replace("\"anna\"", "7")), "missing the claim sub"
@@ -286,7 +243,7 @@ let private tokens =
 
         Expect.equal
             (tell (TokenSettings(Keys = issuing.Url, PrincipalClaim = "iss")) right).User
-            issuer
+            issuerName
             "another claim may name the user"
 
 let private newKeys =
@@ -443,6 +400,7 @@ let private hostile =
                     exchange.AnswerAsync(ReadOnlyMemory message, CancellationToken.None).AsTask().Result
 
                 Expect.isNull step.User "nobody")
+    |> Tier.ci
 
 let tests =
     testList "login mechanisms" [

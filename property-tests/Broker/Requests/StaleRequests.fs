@@ -141,7 +141,7 @@ let private pausedInFleet _ (sleeper: RealBroker) (other: RealBroker) =
     awaitRecord other "unacknowledged"
 
 let tests =
-    Layer.slow
+    Tier.all
     <| testList "stale requests" [
         withTwo "of every kind are dropped by a paused broker with links" linked pausedInFleet
         withTwo "of every kind are dropped by a paused broker without links" "--link-url none" pausedInFleet

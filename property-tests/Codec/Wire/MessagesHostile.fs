@@ -35,7 +35,7 @@ let private readWithin message version (bytes: byte[]) =
             failtest $"{message.spec.name} {version}: {allocated} bytes allocated for a frame of {bytes.Length}"
 
 let private truncation =
-    Check.propertyTimes 3 "a message cut short anywhere is refused"
+    (Tier.ci << Check.propertyTimes 3 "a message cut short anywhere is refused")
     <| Prop.forAll MessagesRoundTrip.seeds (fun seed ->
         for message in messages do
             for version in versionsOf message do

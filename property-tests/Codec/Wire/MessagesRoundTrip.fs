@@ -73,7 +73,7 @@ let private fieldsOutside =
 
 let private tags =
     testList "tagged fields" [
-        Check.property "that are not known are skipped"
+        (Tier.ci << Check.property "that are not known are skipped")
         <| Prop.forAll seeds (fun seed ->
             for message in messages do
                 let version = message.spec.versions.high

@@ -88,5 +88,4 @@ let private controls = [
     |> control "unreachable means absent" "an empty cluster replaces an existing one" (within 1 1 0)
 ]
 
-let tests =
-    Layer.slow (testList "standby pair" (List.map holds allBounds @ controls))
+let tests = Tier.all (testList "standby pair" (List.map holds allBounds @ controls))

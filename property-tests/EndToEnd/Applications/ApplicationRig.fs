@@ -17,19 +17,9 @@ open Tansu.PropertyTests.Stores
 open Tansu.PropertyTests.Stores.S3Mock
 open Tansu.PropertyTests.Waiting
 
-/// How often the long run repeats its faults. `./test applications` sets it; 0 selects the short run.
+/// How often the faults repeat.
 let private rounds =
-    snd (Int32.TryParse(Environment.GetEnvironmentVariable "APPLICATION_ROUNDS"))
-
-let isLongRun = rounds > 0
-
-/// Makes a test that the short run lists as skipped.
-let longCase (name: string) (body: unit -> unit) =
-    testCase name (fun () ->
-        if not isLongRun then
-            skiptest "run it with ./test applications"
-
-        body ())
+    OptIn.tryValue "APPLICATION_ROUNDS" |> Option.fold (fun _ -> int) 2
 
 /// Reads the guide's block of properties that begins with this comment, so that the published settings are tested.
 let fromGuide (title: string) =

@@ -36,14 +36,13 @@ let private connectorSettings (bootstrap: string) = [
 ]
 
 let private copying () =
-    let classPath = required "CONNECT_CLASSPATH"
+    let classPath = Jars.connect ()
     use scratch = new Scratch()
     use brokers = new Brokers(scratch.Path)
     use http = new HttpClient(new SocketsHttpHandler(UseProxy = false))
     createTopic brokers.Bootstrap input []
 
-    let urls =
-        List.init (if isLongRun then 2 else 1) (fun _ -> $"http://127.0.0.1:{Machine.freePort ()}")
+    let urls = List.init 2 (fun _ -> $"http://127.0.0.1:{Machine.freePort ()}")
 
     let succeeds (method: HttpMethod) (path: string) (json: string) =
         use request = new HttpRequestMessage(method, $"{urls.Head}/connectors/copy/{path}")
@@ -88,6 +87,4 @@ let private copying () =
             (worker :> IDisposable).Dispose()
 
 let tests =
-    OptIn.long "Kafka Connect" [
-        testCase "Kafka Connect writes each record once although workers and brokers are killed" copying
-    ]
+    testCase "Kafka Connect writes each record once although workers and brokers are killed" copying

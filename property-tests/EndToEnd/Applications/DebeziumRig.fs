@@ -87,7 +87,7 @@ let startMySql (bootstrap: string) =
 
 /// Returns the class path of a worker, or skips the test.
 let workerClassPath () =
-    required "CONNECT_CLASSPATH" + ":" + required "DEBEZIUM_CLASSPATH"
+    Jars.connect () + ":" + Jars.classPath "connect/plugins/debezium"
 
 /// Worker with Connect's default of at-least-once delivery, so that it repeats events after a kill.
 type Worker(directory: string, classPath: string, bootstrap: string) =

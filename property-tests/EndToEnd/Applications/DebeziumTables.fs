@@ -19,7 +19,7 @@ let private seeds () =
     let count =
         match Int32.TryParse(Environment.GetEnvironmentVariable "DEBEZIUM_SEEDS") with
         | true, count -> count
-        | _ -> if isLongRun then 20 else 4
+        | _ -> 20
 
     List.init count (fun index -> string (uint64 Check.seed % 1_000_000UL + uint64 index))
 
@@ -92,7 +92,7 @@ let private equalsSource (engine: string) (start: string -> Database) () =
 
         if round % 2 = 0 then
             brokers.KillAndRestart 0
-        elif isLongRun || round = 3 then
+        else
             worker.KillAndRestart()
 
         // A connector sends changes in order, so this row follows all others, and any replay.
@@ -163,7 +163,12 @@ let private dropTables (database: Database) (worker: Worker) =
     worker.AwaitRows("shop.public.orders", 1)
 
 let private followGuide () =
-    let classPath, iceberg = workerClassPath (), required "ICEBERG_SPARK_CLASSPATH"
+    let classPath = workerClassPath ()
+
+    let iceberg =
+        Directory.GetFiles(Jars.folder "spark/libs", "iceberg-spark-runtime-*.jar")
+        |> Array.exactlyOne
+
     Machine.need "spark"
     use scratch = new Scratch()
     use broker = new FlaggedBroker([ "--lake-url"; $"{scratch.Path}/lake" ])
@@ -191,11 +196,9 @@ let private followGuide () =
 
 let tests =
     testList "Debezium" [
-        OptIn.long "the guide" [
-            testCase "the guide leads from PostgreSQL to a query in Spark, and empties dropped tables" followGuide
-        ]
+        testCase "the guide leads from PostgreSQL to a query in Spark, and empties dropped tables" followGuide
         testCase
             "tables equal PostgreSQL after random changes and kills"
             (equalsSource "postgres" (ignore >> startPostgres))
-        longCase "tables equal MySQL after random changes and kills" (equalsSource "mysql" startMySql)
+        testCase "tables equal MySQL after random changes and kills" (equalsSource "mysql" startMySql)
     ]

@@ -10,7 +10,7 @@ open Tansu.PropertyTests.EndToEnd.PipelineWorker
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
 let private copying (naming: string) () =
-    let classPath = required "FLINK_CLASSPATH"
+    let classPath = Jars.classPath "flink/libs" + ":" + Jars.connect ()
     use scratch = new Scratch()
 
     let source =
@@ -59,5 +59,5 @@ let private copying (naming: string) () =
 let tests =
     testList "Flink writes each record once although it and the brokers are killed" [
         testCase "with a new transactional id for each checkpoint" (copying "INCREMENTING")
-        longCase "with a pool of transactional ids" (copying "POOLING")
+        testCase "with a pool of transactional ids" (copying "POOLING")
     ]

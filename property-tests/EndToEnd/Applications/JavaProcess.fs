@@ -1,4 +1,4 @@
-/// Java programs that the tests do not install, and find through environment variables.
+/// Runs the Java programs of `Jars`.
 module Tansu.PropertyTests.EndToEnd.JavaProcess
 
 open System
@@ -10,12 +10,6 @@ open Tansu.PropertyTests
 
 /// Longest wait for a step of a Java application, whose own retries and timeouts take up to a minute.
 let javaPatience = TimeSpan.FromMinutes 4.0
-
-/// Returns a variable's value, or skips the test.
-let required (variable: string) =
-    let value = OptIn.require variable
-    Machine.need "java"
-    value
 
 /// Writes a new properties file, and returns its path. A later setting overrides an earlier one.
 let propertiesIn (directory: string) (settings: (string * string) list) =

@@ -12,8 +12,8 @@ open Tansu.PropertyTests.EndToEnd.PipelineWorker
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
 /// Starts a single node of Apache Kafka that has an authorizer.
-let private startKafka (home: string) (directory: string) (address: string) =
-    let classPath = Path.Combine(home, "libs", "*")
+let private startKafka (directory: string) (address: string) =
+    let classPath = Jars.kafka ()
     let controller = $"127.0.0.1:{Machine.freePort ()}"
 
     let file =
@@ -87,10 +87,10 @@ let private moveGroup (brokers: Brokers) (application: Application) (counts: int
         Expect.isLessThanOrEqual next position $"the group's next record at {offset}"
 
 let private migrating (isToKafka: bool) () =
-    let classPath, home = required "CONNECT_CLASSPATH", required "KAFKA_HOME"
+    let classPath = Jars.connect ()
     use scratch = new Scratch()
     let kafka = $"127.0.0.1:{Machine.freePort ()}"
-    use _node = startKafka home scratch.Path kafka
+    use _node = startKafka scratch.Path kafka
     use brokers = new Brokers(scratch.Path)
 
     let source, target =
@@ -117,6 +117,6 @@ let private migrating (isToKafka: bool) () =
 
 let tests =
     testList "MirrorMaker" [
-        longCase "moves a topic with an ACL and its group from Kafka, under kills" (migrating false)
-        longCase "moves a topic with a table and its group back to Kafka, under kills" (migrating true)
+        testCase "moves a topic with an ACL and its group from Kafka, under kills" (migrating false)
+        testCase "moves a topic with a table and its group back to Kafka, under kills" (migrating true)
     ]

@@ -13,7 +13,7 @@ open Expecto
 open Tansu.Host.Http
 open Tansu.PropertyTests.EndToEnd.ConsoleRig
 open Tansu.PropertyTests.EndToEnd.FlagRig
-open Tansu.PropertyTests.Host.MechanismTests
+open Tansu.PropertyTests.Host.TokenIssuer
 open Tansu.PropertyTests.Host.TlsFiles
 
 let private patience = RealBroker.patience

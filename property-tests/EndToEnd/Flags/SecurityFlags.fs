@@ -10,7 +10,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.PropertyTests.EndToEnd.FlagRig
-open Tansu.PropertyTests.Host.MechanismTests
+open Tansu.PropertyTests.Host.TokenIssuer
 open Tansu.PropertyTests.Host.TlsFiles
 
 let private encrypts = "LISTENER_URL", "tls://127.0.0.1:0"

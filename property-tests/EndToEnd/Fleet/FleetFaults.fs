@@ -184,7 +184,7 @@ let private clients =
 
 let tests =
     testList "fleet" [
-        OptIn.omittedWithout "KAFKA_HOME" "Java's clients survive the faults too"
+        Jars.omittedWithoutKafka "Java's clients survive the faults too"
         testCaseTask $"kills, suspensions and cut links lose and double no record of {clients}" (fun () ->
             task {
                 Machine.need "iproute2"

@@ -465,8 +465,4 @@ let private quiet =
         })
 
 let tests =
-    testList "groups, features" [
-        yield! List.map Lane.clients [ staticMembers; cooperative; bothProtocols; administration; metadata ]
-        // Other tests of this lane stop the PostgreSQL server.
-        Lane.postgres quiet
-    ]
+    testList "groups, features" [ staticMembers; cooperative; bothProtocols; administration; metadata; quiet ]

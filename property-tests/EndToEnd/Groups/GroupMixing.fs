@@ -153,5 +153,4 @@ let private onS3 =
                 [ families[random.Next families.Length] ]
     }
 
-/// The eight members run outside the lanes: on two busy cores their processes take most of a minute to start.
-let tests = testList "groups of three families" [ onPostgres; Lane.s3 onS3 ]
+let tests = testList "groups of three families" [ onPostgres; onS3 ]

@@ -8,14 +8,14 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
-/// Folder with Java's clients, if KAFKA_HOME names an unpacked release of Apache Kafka.
-let libraries =
-    OptIn.tryValue "KAFKA_HOME"
-    |> Option.map (fun home -> Path.Combine(home, "libs"))
+/// Folder with Java's clients, if TEST_JARS has them.
+let libraries = Jars.tryFolder "kafka/libs"
 
 /// The arguments with which `java` runs a program of the folder `clients`.
 let argumentsOf (libraries: string) (program: string) = [
     "-XX:TieredStopAtLevel=1"
+    // Without a configuration, the Log4j of a Kafka distribution prints errors to standard output.
+    "-Dlog4j2.level=OFF"
     "-cp"
     libraries + "/*"
     Path.Combine(Machine.repository, "property-tests", "clients", program + ".java")
@@ -23,8 +23,7 @@ let argumentsOf (libraries: string) (program: string) = [
 
 /// Runs a program against a new broker, and returns the lines of its output.
 let private run (program: string) (flags: string) (arguments: string list) (input: string list) =
-    let folder = Path.Combine(OptIn.require "KAFKA_HOME", "libs")
-    Machine.need "java"
+    let folder = Jars.folder "kafka/libs"
     use broker = new FlaggedBroker(List.ofArray (flags.Split ' '))
 
     // A program that waits for a lost record must not outlive its test.
@@ -88,4 +87,5 @@ let tests =
             testCase
                 $"Kafka Streams counts exactly once although a thread fails, with group.protocol={protocol}"
                 (counting protocol)
+            |> if protocol = "classic" then Tier.ci else id
     ]

@@ -382,7 +382,7 @@ let private trino (scratch: Scratch) broker (url: string) =
 
 let tests =
     testList "engines" [
-        Layer.quick (testCase "a catalog's token lasts an hour at any broker, and no changed one counts" tokens)
+        Tier.ci (testCase "a catalog's token lasts an hour at any broker, and no changed one counts" tokens)
         testCase "a password gives a token that opens only the catalog, until the password changes" endpoint
         testCase "a table goes on after delta-rs has compacted a null partition and made a checkpoint" nullPartition
         testCase "a broker uploads to the bucket that S3 Tables has chosen" tableBucket

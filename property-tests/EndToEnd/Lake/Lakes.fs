@@ -472,6 +472,6 @@ let tests =
         moved
         azure
         acls
-        Layer.quick refusals
-        Layer.quick directory
+        Tier.ci refusals
+        Tier.ci directory
     ]

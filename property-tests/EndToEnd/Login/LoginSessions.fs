@@ -23,7 +23,7 @@ let private password = "correct horse"
 /// Broker with a listener for each way to log in, and the user `anna`.
 type private Scene(scratch: Scratch) =
     let root = authority "Root"
-    let issuer = Host.MechanismTests.Issuer scratch.Path
+    let issuer = Host.TokenIssuer.Issuer scratch.Path
 
     let write name (text: string) =
         let path = Path.Combine(scratch.Path, name)
@@ -69,7 +69,7 @@ type private Scene(scratch: Scratch) =
     member _.Authority = trusted
     member _.Certificate = certificate
     member _.Key = key
-    member _.Token = issuer.Sign(Host.MechanismTests.claims 600 "")
+    member _.Token = issuer.Sign(Host.TokenIssuer.claims 600 "")
 
     /// Address of a listener: `host:port`.
     member _.At(listener: string) =

@@ -189,14 +189,14 @@ let private kafkajs =
     testCaseTask "kafkajs logs in by each mechanism" (fun () ->
         task {
             use scratch = new Scratch()
-            let issuer = Host.MechanismTests.Issuer scratch.Path
+            let issuer = Host.TokenIssuer.Issuer scratch.Path
             issuer.Publish()
             let! broker = LoginBroker.Start { anna with TokenKeysUrl = issuer.Url }
 
             let script =
                 Path.Combine(Machine.repository, "property-tests", "clients", "login.js")
 
-            let token = issuer.Sign(Host.MechanismTests.claims 600 "")
+            let token = issuer.Sign(Host.TokenIssuer.claims 600 "")
 
             let! output =
                 shell "node" [ script; broker.Bootstrap; "anna"; "secret"; "orders"; token ] ""

@@ -39,7 +39,7 @@ let private nowhere =
             use scratch = new Scratch()
             use files = new Files()
             let server = issue (authority "Root") "CN=broker" [ "localhost" ] valid
-            let issuer = Host.MechanismTests.Issuer files.Path
+            let issuer = Host.TokenIssuer.Issuer files.Path
             issuer.Publish()
 
             let variables = [
@@ -98,7 +98,7 @@ let private nowhere =
 
             Expect.stringContains configs.Output "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER" "mechanisms"
             seen.Append(configs.Output) |> ignore
-            let token = issuer.Sign(Host.MechanismTests.claims 600 "")
+            let token = issuer.Sign(Host.TokenIssuer.claims 600 "")
             let forged = token[.. token.Length - 9] + "AAAAAAAA"
 
             for token, expected in [ token, 0; forged, 1 ] do

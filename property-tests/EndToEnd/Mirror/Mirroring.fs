@@ -344,20 +344,18 @@ let private usage =
         Expect.equal progress "25%, 6000 MB, 100 MB/s, about 3 min left" "progress")
 
 let tests =
-    testSequenced (
-        testList "mirror" [
-            kinds
-            transactions
-            compacted
-            Moving.tests
-            OptIn.omittedWithout "TANSU_TEST_KAFKA" "the other cluster is Apache Kafka"
-            pendingOffsets
-            shrinking
-            vanishing
-            back
-            mistakes
-            losses
-            logins
-            usage
-        ]
-    )
+    testList "mirror" [
+        kinds
+        transactions
+        compacted
+        Moving.tests
+        OptIn.omittedWithout "TANSU_TEST_KAFKA" "the other cluster is Apache Kafka"
+        pendingOffsets
+        shrinking
+        vanishing
+        back
+        mistakes
+        losses
+        logins
+        usage
+    ]

@@ -68,6 +68,6 @@ let private toThreeBrokers name (store: unit -> Task<SoakStore.Place>) =
 let tests =
     testList "a consumer moves while a producer writes and mirrors are killed: it reads every record once" [
         testCase "a directory" (fun () -> using (new Clusters()) move)
-        Lane.s3 (toThreeBrokers "S3" SoakStore.s3)
-        OptIn.long "on PostgreSQL" [ Lane.postgres (toThreeBrokers "PostgreSQL" SoakStore.postgres) ]
+        toThreeBrokers "S3" SoakStore.s3
+        toThreeBrokers "PostgreSQL" SoakStore.postgres
     ]

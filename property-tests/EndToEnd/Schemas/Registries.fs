@@ -13,7 +13,7 @@ open Tansu.PropertyTests.EndToEnd.ConsoleSchemas
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.EndToEnd.MirrorScene
 open Tansu.PropertyTests.EndToEnd.RealBroker
-open Tansu.PropertyTests.Host.MechanismTests
+open Tansu.PropertyTests.Host.TokenIssuer
 open Tansu.PropertyTests.Stores
 open Tansu.PropertyTests.Waiting
 
@@ -222,4 +222,4 @@ let private following =
         copying.Succeed()
 
 let tests =
-    testList "schema registries" [ Lane.clients onS3; Lane.postgres onPostgres; secured; browsers; following ]
+    testList "schema registries" [ onS3; onPostgres; secured; browsers; following ]

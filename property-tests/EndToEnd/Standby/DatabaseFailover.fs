@@ -66,4 +66,3 @@ let private failingOver (scene: Scene) =
 
 let tests =
     inScene "after a database failover, brokers, consumers, transactions and tables follow the new history" failingOver
-    |> Lane.postgres

@@ -170,5 +170,6 @@ let tests =
     testList "promotions" [
         inScene "a broker leaves its fenced store, and a consumer that was ahead skips nothing" (losing false)
         inScene "a broker leaves a store that is away, and fences it when it returns" (losing true)
+        |> Tier.ci
         inScene "tables lose the rows of lost and aborted records, and get replaced rows back" rewinding
     ]

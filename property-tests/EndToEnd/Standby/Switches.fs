@@ -223,7 +223,7 @@ let private billed (scene: Scene) =
 let tests =
     testList "switches" [
         inScene "pipelines, a transaction and a member go from a directory to S3 to PostgreSQL and back" roundTrip
-        OptIn.omittedWithout "KAFKA_HOME" "a pipeline of Java's clients follows them"
+        Jars.omittedWithoutKafka "a pipeline of Java's clients follows them"
         inScene "a lone broker keeps its connections, and transactions go on" (unnoticed 1)
         inScene "three brokers keep their connections and their leases" (unnoticed 3)
         inScene "a share group does not wait for its former holder" sharing

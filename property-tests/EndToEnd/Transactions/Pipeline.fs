@@ -407,9 +407,9 @@ let private quick name (place: unit -> Task<Place>) =
 
 let tests =
     testList "pipeline" [
-        Lane.s3 (quick "S3" s3)
-        OptIn.long "PostgreSQL without a pooler" [ Lane.postgres (quick "PostgreSQL" postgres) ]
-        Lane.postgres (quick "PostgreSQL behind a pooler" pooledPostgres)
+        Tier.ci (quick "S3" s3)
+        quick "PostgreSQL" postgres
+        quick "PostgreSQL behind a pooler" pooledPostgres
     ]
 
 /// Command `./test pipeline [--records N] [--kills N] [--store s3|postgres]`: runs the pipeline once on each store.

@@ -491,7 +491,7 @@ let tests =
                 let decision, before = step history stale
                 checkObjects history decision before
                 checkPartitions history before)
-        |> Layer.slow
+        |> Tier.all
 
         Check.property "events and snapshots read back, and snapshot and tail are the fold of all" (fun (seed: int) ->
             let history = History seed

@@ -12,6 +12,7 @@ open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Replica.Rig
 open Tansu.PropertyTests.Stores
 
@@ -270,5 +271,4 @@ let private deleting =
         frees "S3" S3Server.fresh
     ]
 
-let tests =
-    testSequenced (testList "costs of compaction" [ catchingUp; idle; deleting ])
+let tests = Tier.ci (testList "costs of compaction" [ catchingUp; idle; deleting ])

@@ -13,6 +13,7 @@ open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Codec.RecordsSamples
 open Tansu.PropertyTests.Stores
@@ -340,7 +341,12 @@ let private deleteInEveryWay (scene: Scene) =
 let entries (scene: Scene) = scene.Shard.Replica.Current.EntryNumber
 
 let private onEveryStore = [
-    for name, make in [ "a directory", directory; "S3", bucket; "PostgreSQL", database ] do
+    for name, make, tier in
+        [
+            "a directory", directory, Tier.quick
+            "S3", bucket, Tier.quick
+            "PostgreSQL", database, Tier.ci
+        ] do
         on make $"on {name} deleted records are gone within a day, and then nothing is written" (fun scene ->
             task {
                 let! texts, expectRest = deleteInEveryWay scene
@@ -353,6 +359,7 @@ let private onEveryStore = [
                 Expect.equal (entries scene, later) (before, objects) "entries and objects"
                 do! expectRest ()
             })
+        |> tier
 
         on make $"on {name} an erasure on request ends when deleted records are gone" (fun scene ->
             task {
@@ -362,6 +369,7 @@ let private onEveryStore = [
                 do! scene.Expect(false, texts)
                 do! expectRest ()
             })
+        |> tier
 ]
 
 let private special = [

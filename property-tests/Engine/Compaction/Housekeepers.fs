@@ -9,6 +9,7 @@ open Expecto
 open Tansu.Engine
 open Tansu.Engine.Compaction
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Replica.Rig
 open Tansu.PropertyTests.Waiting
@@ -115,6 +116,7 @@ let tests =
                     untilWithin patience "another pass" hasListedAgain
                     do! (cluster :> IAsyncDisposable).DisposeAsync()
                 })
+            |> Tier.ci
 
         testCaseTask
             "with a backlog the first pass begins 15 s after the start, and another at once after one that took longer"

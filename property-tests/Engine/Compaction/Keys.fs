@@ -96,6 +96,7 @@ let tests =
             // thread's allocation context, about 8 KiB.
             Expect.isLessThan (List.min taken) 1_000L "bytes"
         }
+        |> Tier.ci
 
         test "a negative offset is refused" {
             Expect.throwsT<ArgumentOutOfRangeException> (fun () -> add (largeMap ()) "a"B -1L |> ignore) "offset -1"

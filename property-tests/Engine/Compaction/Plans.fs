@@ -155,6 +155,7 @@ let tests =
                     let bytes = found |> List.sumBy (fun (_, _, chunk) -> int64 chunk.Length)
                     let sources = found |> List.distinctBy (fun (_, _, chunk) -> chunk.Source)
                     Expect.isTrue (bytes <= budget || sources.Length = 1) $"job {number} has {bytes} bytes of {budget}")
+        |> Tier.ci
 
         Check.propertyTimes
             30

@@ -144,6 +144,6 @@ let private survives (store: string) make =
 
 let tests =
     testList "everywhere" [
-        survives "directory" directory
-        OptIn.long "on servers" [ survives "s3" s3; survives "azure" azure; survives "postgres" postgres ]
+        survives "directory" directory |> Tier.ci
+        yield! List.map Tier.all [ survives "s3" s3; survives "azure" azure; survives "postgres" postgres ]
     ]

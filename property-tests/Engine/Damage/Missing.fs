@@ -5,6 +5,7 @@ open System
 open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Damage.Places
 open Tansu.PropertyTests.Damage.Scene
 open Tansu.PropertyTests.Replica.Rig
@@ -56,6 +57,7 @@ let private lostLogs = [
                         let! left = endOffset place
                         Expect.equal left (Ok(if log = "catalog" then 48L else 0L)) "the end after the repair"
                 })
+        |> if store = "directory" then id else Tier.ci
 
         onFilled $"{store}: a lost cluster object is put back, and is refused without its copy" make (fun place whole ->
             task {
@@ -67,6 +69,7 @@ let private lostLogs = [
                 let! message = refusal place
                 Expect.stringContains message "its cluster object is missing" "the reason"
             })
+        |> if store = "directory" then id else Tier.ci
 ]
 
 let private lostEnds = [
@@ -190,6 +193,7 @@ let private lostEnds = [
 
             place.Close()
         })
+    |> Tier.ci
 
     for store, make, entries in [ "s3", s3, "shard-0/entries/"; "postgres", postgres, "/payload/" ] do
         onFilled $"{store}: a broker that refuses a gap names the missing entry" make (fun place whole ->
@@ -208,6 +212,7 @@ let private lostEnds = [
                 let! message = refusal place
                 Expect.stringContains message $"no longer holds entry {numberOf name}," "the entry"
             })
+        |> Tier.ci
 ]
 
 let private besideWriter =

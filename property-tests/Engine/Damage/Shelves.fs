@@ -151,4 +151,4 @@ let tests =
             finally
                 place.Close()
         })
-    |> Tansu.PropertyTests.Layer.slow
+    |> Tansu.PropertyTests.Tier.all

@@ -162,3 +162,4 @@ let tests =
                             do! Rig.failsWith<StoreRefusedException>(consume scene 1)
                     })
     ]
+    |> Tier.ci

@@ -165,6 +165,7 @@ let tests =
     testList "random histories" [
         testCase "restores, forks and undeletes find what clients could see then" (forSeeds 4 (live false 250))
         testCase "so they do beside a broker on a directory" (forSeeds 1 (live true 150))
-        |> Layer.slow
+        |> Tier.all
         testCase "a transaction is whole or absent when clocks differ" (forSeeds 6 liveWithSkew)
     ]
+    |> Tier.ci

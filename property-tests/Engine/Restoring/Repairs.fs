@@ -219,4 +219,5 @@ let private drilling =
         remove world "standby" "standby/shard-"
         refused "shard-" (fun () -> drill world "standby" |> ignore))
 
-let tests = testList "repair from copies" (drilling :: byCommand @ byBroker)
+let tests =
+    testList "repair from copies" (drilling :: byCommand @ byBroker) |> Tier.ci

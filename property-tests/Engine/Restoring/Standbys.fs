@@ -118,7 +118,7 @@ let tests =
     testList "standby" [
         testCase "it has what clients could see" (Histories.forSeeds 3 (live false 200))
         testCase "so it has in a directory" (Histories.forSeeds 1 (live true 80))
-        |> Layer.slow
+        |> Tier.all
 
         following "a deletion that was copied can be undone there" (fun world source produce ->
             produce "second"

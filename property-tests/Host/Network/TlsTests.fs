@@ -14,6 +14,7 @@ open Serilog
 open Serilog.Events
 open Tansu.CommandLine
 open Tansu.Host.Network
+open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.Host.Fixture
 open Tansu.PropertyTests.Host.TlsFiles
@@ -209,7 +210,8 @@ let private certificates =
                 Expect.stringContains refusal reason "the reason"
                 Expect.isFalse (refusal.Contains issued.KeyPem[40..60]) "no key"
 
-        testCaseTask "one that the broker makes itself is trusted by its authority, and stays"
+        (Tier.ci
+         << testCaseTask "one that the broker makes itself is trusted by its authority, and stays")
         <| fun () ->
             task {
                 use files = new Files()
@@ -450,7 +452,7 @@ let private failures =
                     "does not trust the CA"
                     "an expired certificate", (fun () -> issue root "CN=broker" [ "localhost" ] expired), "has expired"
                 ] do
-                testCaseTask $"{name} is named in the log ({protocol})"
+                (Tier.ci << testCaseTask $"{name} is named in the log ({protocol})")
                 <| fun () ->
                     task {
                         use files = new Files()

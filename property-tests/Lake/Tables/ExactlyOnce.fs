@@ -148,7 +148,7 @@ let tests =
             Writer(lake, kind, settings, gate).Step(1, 0.0)
             Expect.isEmpty lake.Paths "the files")
 
-        Layer.slow (
+        Tier.all (
             forKinds "a writer is killed before each of its writes" (fun kind ->
                 for history, settings in [ 0, settingsOf kind true; 10, settingsOf kind false ] do
                     atEachWrite kind settings history (fun _ -> raise Killed) (fun lake place ->
@@ -156,7 +156,7 @@ let tests =
                         expectWhole lake kind settings place))
         )
 
-        Layer.slow (
+        Tier.all (
             forKinds "a writer is suspended before each of its writes, until its version is deleted" (fun kind ->
                 let settings = settingsOf kind false
 
@@ -165,7 +165,7 @@ let tests =
                     expectWhole lake kind settings place))
         )
 
-        Layer.slow (
+        Tier.all (
             forModes "two writers race, and are killed and suspended at random" (fun kind settings ->
                 race kind settings (int (Check.seed % 1_000_000_000UL)))
         )

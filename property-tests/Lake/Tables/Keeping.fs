@@ -207,7 +207,7 @@ let tests =
             lake.Clear()
             Expect.isEmpty (Writer(lake, kind, settingsOf kind false).Table.NextOffsets) "the offsets")
 
-        Layer.slow (
+        Tier.all (
             forSome [ Iceberg; Delta ] "a day of one commit a minute leaves tens of files" (fun kind ->
                 let lake = Lake()
                 let writer = Writer(lake, kind, settingsWith kind false "day" (Nullable()))

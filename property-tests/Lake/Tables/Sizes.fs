@@ -299,4 +299,4 @@ let private ofSharing = [
         Expect.isTrue (large[1].Wait 60_000) "the next large work")
 ]
 
-let tests = testList "sizes" (ofUpserts @ ofDelta @ ofSharing)
+let tests = testList "sizes" (ofUpserts @ ofDelta @ ofSharing) |> Tier.ci

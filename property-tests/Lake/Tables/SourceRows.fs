@@ -570,3 +570,4 @@ let tests =
             feed.Send [ keyed 1 (wrap "null"); keyed 2 (wrap "{'v':2}") ]
             Expect.equal (feed.Rows "payload,v") [ "{'v':2}|" ] "the rows")
     ]
+    |> Tier.ci

@@ -115,7 +115,7 @@ let private health =
 let private listeners =
     Native.rootTest "generated settings make Kafka and Tansu bind, advertise and require the same" (fun () ->
         task {
-            let home = OptIn.require "KAFKA_HOME"
+            let home = Jars.folder "kafka"
             List.iter Machine.need [ "java"; "iproute2"; "openssl" ]
 
             for number in 1..3 do
@@ -131,12 +131,4 @@ let private listeners =
         })
 
 let tests =
-    testList "the image for Kafka's place" [
-        contents
-        onNode
-        onDotnet
-        replayed
-        composed
-        health
-        OptIn.long "the comparison of its listeners with Kafka's" [ listeners ]
-    ]
+    testList "the image for Kafka's place" [ contents; onNode; onDotnet; replayed; composed; health; listeners ]

@@ -102,5 +102,4 @@ let private underWine =
         Expect.stringContains broker.Log "INF Stopped" "the end"
         Expect.equal (File.ReadAllText $"{windows.DriveC}/my data/lock-holder") "" "the directory has no owner"
 
-let tests =
-    testList "the portable tool" [ OptIn.long "for macOS and Windows" [ chosen; underWine ] ]
+let tests = testList "the portable tool" [ chosen; underWine ]

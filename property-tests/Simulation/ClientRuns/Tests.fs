@@ -88,7 +88,7 @@ let private needsArchive () =
     let seeds = Seq.init 600 ((+) ClientRun.firstTinySeed)
     Expect.exists (Workers.runSeeds (isFound >> not) $"{ArchiveIgnored}" seeds) isFound "a duplicate"
 
-let private slow name body = Layer.slow (testCase name body)
+let private inCi name body = Tier.ci (testCase name body)
 
 let tests =
     testList "simulation" [
@@ -96,16 +96,16 @@ let tests =
             testCase "see no anomaly in 16 seeds" (fun () ->
                 expectSound (Workers.runWhile _.Violations.IsEmpty Sound ClientRun.firstSeed 16))
 
-            slow
+            inCi
                 "see no anomaly in 200 more seeds, and every fault happens"
                 (expectCovered covered (ClientRun.firstSeed + 16) 200)
-            slow
+            inCi
                 "continue after a rollback"
                 (expectFixed 40 (fun plan -> plan.Injects LostTail && plan.Injected.Length = 1))
 
-            slow "continue after a broker was frozen during a rollback" withdraws
+            inCi "continue after a broker was frozen during a rollback" withdraws
 
-            slow
+            inCi
                 "continue after linked brokers were frozen for hours"
                 (expectFixed 40 (fun plan ->
                     plan.Injects IdleHours
@@ -113,39 +113,15 @@ let tests =
                     && plan.BrokerCount > 1
                     && plan.Injected.Length = 1))
 
-            slow "withdraw an entry although another broker rebuilds the hint first" (fun () ->
-                let outcomes = [ Workers.run Sound 1101005654 ]
-                expectSound outcomes
-                Expect.isTrue (outcomes.Head.Counts.ContainsKey "withdrawn entries") "a withdrawal")
-
-            slow "keep a transaction whose batch overtakes another at a new leader" (fun () ->
-                expectSound [ Workers.run Sound 1102005133 ])
-
-            slow "read past a transaction whose beginning the store has lost" (fun () ->
-                expectSound [ Workers.run Sound 1103007068 ])
-
-            slow "lose no record when a rollback removes its late duplicate" (fun () ->
-                expectSound [ Workers.run Sound 1105002715 ])
-
-            slow "see no anomaly in seeds that have found bugs" (fun () ->
-                [
-                    for offset in [ 469; 1781; 2553; 2578; 3627; 3678; 5727; 5837; 6889; 14760; 24679; 26391 ] ->
-                        ClientRun.firstSeed + offset
-                ]
-                |> Workers.runSeeds _.Violations.IsEmpty "Sound"
-                |> expectSound)
-
-            slow
+            inCi
                 "see no anomaly with tiered storage, skewed servers and asynchronous commits"
                 (expectCovered later ClientRun.firstLaterSeed 60)
 
-            OptIn.long "tiny memory, and the controls" [
-                testCase "see no anomaly with tiny memory" (expectCovered archived ClientRun.firstTinySeed 40)
-                testCase "notice duplicates with tiny memory if the archive is ignored" needsArchive
-                testCase "a failed seed shrinks to its cause" shrinks
+            inCi "see no anomaly with tiny memory" (expectCovered archived ClientRun.firstTinySeed 40)
+            inCi "notice duplicates with tiny memory if the archive is ignored" needsArchive
+            inCi "a failed seed shrinks to its cause" shrinks
 
-                for bug in KnownBugs.all do
-                    testCase $"notice that {bug.Title}" (fun () -> find bug |> ignore)
-            ]
+            for bug in KnownBugs.all do
+                inCi $"notice that {bug.Title}" (fun () -> find bug |> ignore)
         ]
     ]

@@ -450,7 +450,7 @@ let tests =
         withBroker "a group goes on where it was" resuming
         withBroker "several topics are read at once, also by a group" severalTopics
         withBroker "two members of a group share out the partitions" sharing
-        Layer.slow interrupted
+        Tier.all interrupted
         withBroker "what cannot be done is said, and ends with 1" failing
-        withBroker "in a shell: closed pipes, SIGINT, files" inShell |> Layer.slow
+        withBroker "in a shell: closed pipes, SIGINT, files" inShell |> Tier.all
     ]

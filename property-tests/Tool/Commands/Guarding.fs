@@ -65,7 +65,7 @@ let private staysClosed =
                     Expect.equal exitCode expected $"{environment}: {log}"
                     Expect.isMatch log warning "the log"
         })
-    |> Layer.slow
+    |> Tier.all
 
 let private firstAcl =
     testCaseTask "the first ACL of an open cluster comes with a warning, and a super user takes it back" (fun () ->
@@ -231,6 +231,6 @@ let tests =
         firstAcl
         lastAcl
         lastAclOfResource
-        Layer.slow atTerminal
+        Tier.all atTerminal
         audit
     ]

@@ -184,7 +184,7 @@ let private mirroring =
         Expect.isFalse ((target.Send "GET /mode/other" "").Contains "IMPORT") "the mode after a failure"
 
 let private contexts =
-    (Layer.slow
+    (Tier.all
      << testCase "subjects of one name in several contexts are registered and mirrored, each with its own references")
     <| fun () ->
         use source = new Registry()
@@ -323,9 +323,9 @@ let tests =
     testList "schemas" [
         managing
         configuring
-        Layer.slow mirroring
+        Tier.all mirroring
         contexts
-        Layer.slow logins
+        Tier.all logins
         mishaps
         usage
     ]

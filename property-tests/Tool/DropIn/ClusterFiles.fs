@@ -302,4 +302,4 @@ let private commands = [
                 (broker :> IDisposable).Dispose()
 ]
 
-let tests = testList "topics from a file" (reading @ List.map Layer.slow commands)
+let tests = testList "topics from a file" (reading @ List.map Tier.all commands)

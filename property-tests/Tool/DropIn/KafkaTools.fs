@@ -70,7 +70,7 @@ let tests =
 
         testCase "the front ends have the output and the exit codes of the real tools"
         <| fun () ->
-            let libraries = OptIn.require "KAFKA_HOME" + "/libs/*"
+            let libraries = Jars.kafka ()
             Machine.need "java"
 
             let real =

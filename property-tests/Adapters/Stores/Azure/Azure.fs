@@ -155,9 +155,11 @@ let private says (status: int) code parts =
 
 let private refusals = [
     refused "no such container" $"{AzureServer.account}/nosuch/x" id [ "container nosuch does not exist"; "create it" ]
+    |> Tier.ci
     refused "a wrong key" $"{AzureServer.account}/test/x" (Map.add "AZURE_STORAGE_KEY" "c2VjcmV0") [
         "AZURE_STORAGE_KEY"
     ]
+    |> Tier.ci
     says 403 "AuthorizationPermissionMismatch" [ "Storage Blob Data Contributor" ]
     says 403 "KeyBasedAuthenticationNotPermitted" [ "does not allow Shared Key" ]
     says 409 "BlobImmutableDueToPolicy" [ "immutability policy" ]
@@ -403,5 +405,5 @@ let tests =
         testList "settings" parsing
         testList "refusals" refusals
         testList "identities" identities
-        testList "emulator" onEmulator
+        testList "emulator" onEmulator |> Tier.ci
     ]

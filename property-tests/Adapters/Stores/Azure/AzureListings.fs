@@ -89,6 +89,7 @@ let private pastTheEnd =
                 let! found = log.FindBehindEndAsync(last, none)
                 Expect.equal (found, store.Requests.Snapshot().List - before) (expected, 1L) $"after entry {last}"
         })
+    |> Tier.ci
 
 let tests =
     testList "azure listings" [ testList "hierarchical namespace" hierarchical; pastTheEnd ]

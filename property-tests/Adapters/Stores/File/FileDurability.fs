@@ -291,3 +291,4 @@ let tests =
             Expect.throwsT<IOException> (fun () -> Disk().SyncData device) "fdatasync"
             Expect.throwsT<IOException> (fun () -> DiskSync.SyncDirectory "/proc") "fsync"
     ]
+    |> Tier.ci

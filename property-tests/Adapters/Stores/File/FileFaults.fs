@@ -370,6 +370,7 @@ let tests =
         threads
         Check.propertyTimes 100 "every acknowledged entry survives failing disks and restarts" (fun (seed: int) ->
             (campaign false 40 seed).GetAwaiter().GetResult() |> ignore)
+        |> Tier.ci
         for name, errno in [ "a full disk", errnoNoSpace; "an I/O error", errnoInputOutput ] do
             withFaulty $"{name} after the first pieces of a large entry leaves none of it" (fun disk log ->
                 task {
@@ -406,5 +407,5 @@ let tests =
 
                     Expect.isGreaterThan writtenOver 100 "files that were written over"
                 })
-        |> Layer.slow
+        |> Tier.all
     ]

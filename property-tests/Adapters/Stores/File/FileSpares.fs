@@ -583,3 +583,4 @@ let tests =
         dividing
         reserving
     ]
+    |> Tier.ci

@@ -5,6 +5,7 @@ open System
 open System.Net.Http
 open Expecto
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.S3Mock
 
@@ -119,4 +120,5 @@ let tests =
                     use client = new S3Client(settings, StoreOptions.Default, null)
                     do! overwrite client
                 })
+            |> Tier.ci
     ]

@@ -7,6 +7,7 @@ open System.Diagnostics
 open System.Text
 open Expecto
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.LoopbackHttp
 open Tansu.PropertyTests.Stores.S3Dialects
@@ -237,3 +238,4 @@ let tests =
         directories
         withoutChecksums
     ]
+    |> Tier.ci

@@ -27,27 +27,29 @@ let private run (arguments: string list) =
             failwith $"the S3 server for the tests does not start: {errors}"
     }
 
-let private server =
-    lazy
-        (task {
-            let directory =
-                Path.Combine(Path.GetTempPath(), "tansu-ceph-" + Guid.NewGuid().ToString "N")
+/// Starts a server, and returns its URL and its directory. A test that makes a server hang starts its own.
+let start () =
+    task {
+        let directory =
+            Path.Combine(Path.GetTempPath(), "tansu-ceph-" + Guid.NewGuid().ToString "N")
 
-            Machine.need "ceph"
-            let port = Machine.freePort ()
-            AppDomain.CurrentDomain.ProcessExit.Add(fun _ -> (run [ "stop"; directory ]).Wait())
+        Machine.need "ceph"
+        let port = Machine.freePort ()
+        AppDomain.CurrentDomain.ProcessExit.Add(fun _ -> (run [ "stop"; directory ]).Wait())
 
-            do!
-                run [
-                    "start"
-                    directory
-                    $"{port}"
-                    $"{Machine.freePort ()}"
-                    $"{Environment.ProcessId}"
-                ]
+        do!
+            run [
+                "start"
+                directory
+                $"{port}"
+                $"{Machine.freePort ()}"
+                $"{Environment.ProcessId}"
+            ]
 
-            return $"http://127.0.0.1:{port}", directory
-        })
+        return $"http://127.0.0.1:{port}", directory
+    }
+
+let private server = lazy (start ())
 
 /// Returns the server's URL, after starting it if necessary.
 let endpoint () =
@@ -57,9 +59,9 @@ let endpoint () =
     }
 
 /// Sends a signal to the S3 gateway: `STOP` makes it hang, and `CONT` lets it go on.
-let signal (name: string) =
+let signal (own: Task<string * string>) (name: string) =
     task {
-        let! _, directory = server.Value
+        let! _, directory = own
 
         let pid =
             File.ReadAllText(Path.Combine(directory, "run", "client.rgw.a.pid")).Trim()

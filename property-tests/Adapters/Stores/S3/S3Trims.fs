@@ -6,6 +6,7 @@ open System.Net.Http
 open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Stores
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.S3Server
@@ -439,7 +440,7 @@ let private growing =
 
 let tests =
     testList "trims" [
-        yield! rolledBack
+        yield! List.map Tier.quick rolledBack
         pausedBefore "both clocks went on" (ShiftedTime TimeSpan.Zero) (fun clock ->
             clock.Passed <- TimeSpan.FromSeconds 11.0)
         pausedBefore "only the wall clock went on" (TwoClocks()) (fun clock -> clock.Now <- clock.Now.AddHours(2.0))

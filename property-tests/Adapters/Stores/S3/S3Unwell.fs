@@ -306,7 +306,7 @@ let private starting =
                 let! read = start mock StoreOptions.Default
                 Expect.equal (List.tail read) (List.tail numbers) $"seed {seed}: every shard to its end"
         })
-    |> Layer.slow
+    |> Tier.all
 
 let private cancelled =
     testList "a start survives a 499 to the first request of each kind for each object" [

@@ -14,6 +14,7 @@ open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.Broker.Network
 open Tansu.Broker.Settings
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Codec
 open Tansu.PropertyTests.Domain
 open Tansu.PropertyTests.Handlers
@@ -289,4 +290,5 @@ let private unwritable =
 
 // The tests count the allocations of the whole process, so they run alone.
 let tests =
-    testSequenced <| testList "requests" [ requests; batches; outlines; unwritable ]
+    testSequenced
+    <| testList "requests" [ Tier.ci requests; Tier.ci batches; outlines; unwritable ]

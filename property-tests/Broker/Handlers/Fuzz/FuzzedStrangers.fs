@@ -87,10 +87,10 @@ let private saslWords =
         '|'
     |> List.ofArray
 
-let private fuzzSasl (broker: RealBroker) (issuer: MechanismTests.Issuer) =
+let private fuzzSasl (broker: RealBroker) (issuer: TokenIssuer.Issuer) =
     let plain = "\000root\000secret"
     let bearer (token: string) = $"n,,\001auth=Bearer {token}\001\001"
-    let claims = MechanismTests.claims 3600 ",\"nbf\":1"
+    let claims = TokenIssuer.claims 3600 ",\"nbf\":1"
 
     Expect.isTrue
         (authenticate broker "OAUTHBEARER" true [ fun _ -> bytesOf (bearer (issuer.Sign claims)) ])
@@ -243,10 +243,10 @@ let private proxyHeaders =
             | failure -> failtest $"{Mutations.show header}: {failure}"
 
 let private realBroker =
-    (Layer.slow << testCase "SASL and HTTP at a broker with little memory")
+    (Tier.all << testCase "SASL and HTTP at a broker with little memory")
     <| fun () ->
         use scratch = new Scratch()
-        let issuer = MechanismTests.Issuer scratch.Path
+        let issuer = TokenIssuer.Issuer scratch.Path
         issuer.Publish()
 
         use broker =

@@ -375,6 +375,7 @@ let private records =
 
                 Expect.equal (rows, letters.Head.Contains tooLarge) (1L, true) "Protobuf"
             })
+        |> Tier.ci
 
         smallTest "a share group's dead letters are copied once, in order, from a batch that needs a turn" (fun desk ->
             task {

@@ -232,4 +232,4 @@ let private resuming =
         Expect.stringContains (schema copy "anna" "show orders-value") "long" "the schema"
 
 let tests =
-    testList "copying" [ wrongUsage; wrongPlaces; Layer.slow forking; Layer.slow resuming ]
+    testList "copying" [ wrongUsage; wrongPlaces; Tier.all forking; Tier.all resuming ]

@@ -292,4 +292,4 @@ let private otherBroker =
         Expect.stringContains (fail broker.Bootstrap (words "topic undelete a")).Result "it is not Tansu" "the cause"
 
 let tests =
-    testList "undoing" [ mistakes; otherBroker; Layer.slow permissions; Layer.slow slowStore ]
+    testList "undoing" [ mistakes; otherBroker; Tier.all permissions; Tier.all slowStore ]

@@ -1,0 +1,24 @@
+/// Checks of the sources that need the Release build. The others are in property-tests/Lint.
+module Tansu.PropertyTests.Shipping.Sources
+
+open Expecto
+open Tansu.PropertyTests
+
+let private succeeds (command: string) () =
+    Machine.expectSuccess (List.ofArray (command.Split ' ')) |> ignore
+
+let tests =
+    testList "sources" [
+        succeeds
+            "dotnet run -c Release --no-build --project Tansu.Codec/Generator -- \
+             --check Tansu.Codec/spec Tansu.Codec/Generated"
+        |> testCase "the generated messages are current"
+        |> Tier.ci
+
+        // The build runs the analyzers. Naming one rule leaves the others out, but whitespace and imports are checked.
+        succeeds
+            ".ci/quickly env Configuration=Release dotnet format Tansu.sln --no-restore \
+             --diagnostics IDE0161 --exclude Tansu.Codec/Generated --exclude **/*.fs --verify-no-changes"
+        |> testCase "dotnet format changes nothing"
+        |> Tier.all
+    ]
