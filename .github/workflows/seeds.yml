@@ -14,23 +14,17 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The first seed of a range selects the kind of run: see docs/internals/simulation.md.
-        include:
-          - { first: 1000000, seeds: 2000 }
-          - { first: 1101000000, seeds: 20000 }
-          - { first: 1501000000, seeds: 1000 }
-          - { first: 2001000000, seeds: 500 }
-          - { first: 2101000000, seeds: 500 }
+        # All parts together take about 14 CPU hours.
+        part: [1, 2, 3, 4, 5, 6, 7, 8]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     env:
-      FIRST: ${{ matrix.first }}
-      SEEDS: ${{ matrix.seeds }}
+      PART: ${{ matrix.part }}/${{ strategy.job-total }}
     steps:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
       - uses: actions/setup-dotnet@v5
         with: { global-json-file: global.json }
-      - run: ./test simulate --seeds "$SEEDS" --first "$((FIRST + GITHUB_RUN_NUMBER * SEEDS))"
+      - run: ./test simulate --seeds 2000 --round "$GITHUB_RUN_NUMBER" --part "$PART"
       - if: ${{ !cancelled() }}
         run: ./test
