@@ -44,10 +44,10 @@ internal class Pending<TResult>(bool isBrief = false)
         Volatile.Read(ref _deadline)?.Dispose();
     }
 
-    /// <summary>Fails the task, unless it has completed before.</summary>
+    /// <summary>Fails the task, unless it has completed before. Many tasks may get the same reason.</summary>
     public virtual void Fail(Exception reason)
     {
-        TrySetException(reason);
+        TrySetException(SharedFailure.Copy(reason));
         Volatile.Read(ref _deadline)?.Dispose();
     }
 

@@ -57,7 +57,7 @@ internal sealed class CatchUpRequests(TimeProvider timeProvider, WakeSignal wake
         {
             if (_refusal is not null)
             {
-                request.SetException(_refusal);
+                request.Fail(_refusal);
                 return request.Task;
             }
 

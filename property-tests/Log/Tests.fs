@@ -20,6 +20,7 @@ let tests =
         LinkedShares.tests
         Trimmed.tests
         WithoutRoom.tests
+        MassFailures.tests
         Reading.tests
         NodeRegistries.tests
         Unwell.tests

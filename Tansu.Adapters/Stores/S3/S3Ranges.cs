@@ -1,3 +1,5 @@
+using Tansu.Adapters.Threads;
+
 namespace Tansu.Adapters.Stores;
 
 /// <summary>Reads ranges of objects with fewer requests than there are ranges.</summary>
@@ -152,7 +154,7 @@ internal sealed class S3Ranges(S3Client client)
         }
         catch (Exception error)
         {
-            ranges.ForEach(range => range.SetException(error));
+            ranges.ForEach(range => range.SetException(SharedFailure.Copy(error)));
         }
         finally
         {
