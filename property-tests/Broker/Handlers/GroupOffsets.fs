@@ -425,4 +425,23 @@ let private deleting =
                 })
     ]
 
-let tests = testList "offsets of groups" [ committing; fetching; deleting ]
+let private resetting =
+    test "a reset to the offset of another client's failed commit takes effect" (fun _ node _ ->
+        task {
+            let commitAt offset =
+                commit node (commitRequest "group" "t" [ 0, offset ])
+
+            let! _ = commitAt 50L
+            node.Cut true
+            let! failed = commitAt 100L
+            Expect.equal failed [ Tansu.Broker.Access.CoordinatorAccess.NotNow ] "during the outage"
+            node.Cut false
+
+            for offset in [ 100L; 200L; 100L ] do
+                let! errors = commitAt offset
+                let! stored = committed node "group"
+                Expect.equal (errors, stored) ([ ErrorCode.None ], [ ("t", 0), offset ]) $"the commit of {offset}"
+        })
+
+let tests =
+    testList "offsets of groups" [ committing; resetting; fetching; deleting ]
