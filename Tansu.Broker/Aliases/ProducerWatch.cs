@@ -58,6 +58,9 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
     /// <summary>The last lowering of the producer's aliases that this connection has passed on.</summary>
     private int _lowering;
 
+    /// <summary>The callback that closes the watch with its connection.</summary>
+    public CancellationTokenRegistration Closing { get; set; }
+
     /// <summary>Notes a valid batch. True if the batch is to be refused with NOT_LEADER_OR_FOLLOWER.</summary>
     public bool Redirects(RequestContext context, Topic topic, int partition, in RecordBatchHeader header)
     {

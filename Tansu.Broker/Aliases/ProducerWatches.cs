@@ -42,10 +42,21 @@ internal sealed class ProducerWatches(
         {
             watch = new ProducerWatch(this, context.Connection);
             _watches.AddOrUpdate(context.Connection, watch);
-            context.ClientGone.UnsafeRegister(static ended => ((ProducerWatch)ended!).Close(), watch);
+            watch.Closing = context.ClientGone.UnsafeRegister(static ended => ((ProducerWatch)ended!).Close(), watch);
         }
 
         return watch;
+    }
+
+    /// <summary>Forgets all connections. Even the weak table lives as long as a key whose watch refers to it.</summary>
+    public void DetachConnections()
+    {
+        foreach (var (_, watch) in _watches)
+        {
+            watch.Closing.Unregister();
+        }
+
+        _watches.Clear();
     }
 
     /// <summary>

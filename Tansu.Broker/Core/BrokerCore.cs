@@ -107,6 +107,12 @@ internal sealed class BrokerCore(
     /// <summary>Records administrative changes.</summary>
     public Auditor Auditor => field ??= new(cluster, settings.CatchUpTimeout, log, Refusals);
 
+    /// <summary>
+    /// Detaches the handlers from connections that outlast the cluster, and would otherwise keep it in memory. Runs
+    /// after the last request.
+    /// </summary>
+    public Action? DetachConnections { get; set; }
+
     /// <summary>Lets commits under way end, then closes the cluster. The store stays open.</summary>
     public async ValueTask DisposeAsync() => await CloseAsync(StopGrace);
 

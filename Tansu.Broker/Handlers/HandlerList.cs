@@ -25,6 +25,8 @@ internal static class HandlerList
         var operations = AccessWiring.OperationsOf(broker, surveyor);
         var watches = new ProducerWatches(
             broker.Settings, broker.AliasGrants, broker.Advice, cluster.NodesFor, broker.IsStoreSlow);
+        broker.DetachConnections += watches.DetachConnections;
+        broker.DetachConnections += shares.Sessions.DetachConnections;
         var apiVersions = new ApiVersionsHandler(() => (broker.Cluster.ClusterId, broker.Cluster.Self.Id))
         {
             Level = () => broker.Cluster.Catalog.Level,

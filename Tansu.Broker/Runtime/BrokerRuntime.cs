@@ -129,6 +129,7 @@ internal sealed class BrokerRuntime(BrokerPorts ports) : IAsyncDisposable
 
         // The last requests may still read records.
         await Task.WhenAll(open.Core.CloseAsync(TimeSpan.Zero), requests);
+        open.Core.DetachConnections?.Invoke();
         await open.Store.DisposeAsync();
         return new(
             step == BrokerStep.ReopenReadOnly,

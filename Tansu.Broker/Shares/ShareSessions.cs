@@ -90,6 +90,18 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
         }
     }
 
+    /// <summary>Stops watching the connections. The reopened cluster releases the sessions' records.</summary>
+    public void DetachConnections()
+    {
+        lock (_lock)
+        {
+            foreach (var session in _sessions.Values)
+            {
+                session.Connection.Unregister();
+            }
+        }
+    }
+
     /// <summary>Ends a session, and releases the records that its member has not acknowledged.</summary>
     public async Task CloseAsync(ShareSession session)
     {

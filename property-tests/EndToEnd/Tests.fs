@@ -39,6 +39,7 @@ let tests =
         JobQueue.heavy SharedHistory.tests
         testList "standby" [
             JobQueue.heavy Switches.tests
+            Tier.ci ClosedClusters.tests
             Promotions.tests
             StandbyReaders.tests
             Refills.tests
