@@ -73,11 +73,12 @@ let private choosing = [
     sampleCase "a resumed run repeats only what has not passed" (fun sample ->
         let tests = [
             sample.Case "a"
-            sample.Case("b", fun () -> failtest "a bug")
+            sample.Case("b", fun () -> Expect.equal [ 1 ] [ 2 ] "a bug")
             sample.Case "c"
         ]
 
         Expect.equal (sample.Run(tests, "--resume 1 a b")) ("ab", 1, 1) "until the interruption"
+        Expect.exists sample.Output _.EndsWith("expected: [2]") "the failure, as plain text"
         File.AppendAllText(sample.Journal, "\n0.00\tc\t1\tpas")
         Expect.equal (sample.Run(tests, "--resume 1")) ("bc", 2, 1) "on the same sources"
         Expect.equal (sample.Run(tests, "--resume 2 --failed")) ("b", 2, 1) "only the failures"

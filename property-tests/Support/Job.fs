@@ -62,6 +62,10 @@ module Job =
     /// Returns the faults after the first `count`.
     let faultsSince (count: int) = faults |> Seq.skip count |> List.ofSeq
 
+    /// Expecto colours the differences between two values, even if the output is a file.
+    let private withoutColours (text: string) =
+        Text.RegularExpressions.Regex.Replace(text, @"\e\[[\d;]*m", "")
+
     /// Runs a test, starting on this thread.
     let run (job: Job) =
         let cpuTicks = ref 0L
@@ -86,6 +90,6 @@ module Job =
                     JobOutcome.Failed $"a fault occurred in this test or beside it: {(faultsSince faultCount).Head}"
                 | Impl.Passed -> JobOutcome.Passed
                 | Impl.Ignored reason -> JobOutcome.Skipped reason
-                | Impl.Failed message -> JobOutcome.Failed(message.Trim())
-                | Impl.Error error -> JobOutcome.Failed(string error)
+                | Impl.Failed message -> JobOutcome.Failed(withoutColours (message.Trim()))
+                | Impl.Error error -> JobOutcome.Failed(withoutColours (string error))
         }
