@@ -1,5 +1,6 @@
 using Serilog;
 using Serilog.Events;
+using Tansu.Adapters.Stores;
 using Tansu.Broker.Core;
 using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
@@ -135,6 +136,17 @@ internal class BrokerAccess(
             ActorOf(context),
             [.. changes.Select(change => new AuditedChange(AuditArea.Data, action, change.Subject, change.Details))],
             begunAtMs);
+
+    /// <inheritdoc cref="RateLimitedLog.IsFirstAbout"/>
+    public bool MayLog(string cause) => Refusals.IsFirstAbout(cause);
+
+    /// <summary>Whether to log a failed read. An outage is one cause, and each corrupt partition is another.</summary>
+    public bool MayLogRead(Exception failure, string? topic, int partition) => MayLog(failure switch
+    {
+        StoreUnavailableException or TimeoutException => "reads from an unavailable store",
+        StoreRefusedException { IsDamage: false } => "reads that the store rejected",
+        _ => $"unreadable records in {topic}-{partition}",
+    });
 
     /// <summary>The author of a request's changes.</summary>
     protected static Actor ActorOf(RequestContext context) => new(context.Connection.Principal, context.Connection.Address.ToString());

@@ -569,12 +569,15 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
                 found.Shard.Reader.CountDamage();
             }
 
-            broker.Log.Event("fetch.failed").Warning(
-                "Cannot read {Topic}-{Partition} at offset {Offset}: {Reason:l}",
-                partition.Topic?.Name,
-                partition.Key.Partition,
-                partition.FetchOffset,
-                failure.Message);
+            if (broker.MayLogRead(failure, partition.Topic?.Name, partition.Key.Partition))
+            {
+                broker.Log.Event("fetch.failed").Warning(
+                    "Cannot read {Topic}-{Partition} at offset {Offset}: {Reason:l}",
+                    partition.Topic?.Name,
+                    partition.Key.Partition,
+                    partition.FetchOffset,
+                    failure.Message);
+            }
 
             // Consumers report CORRUPT_MESSAGE to their application. After KAFKA_STORAGE_ERROR they only ask again.
             var isDamage = failure is StoreRefusedException { IsDamage: true };

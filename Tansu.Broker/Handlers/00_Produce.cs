@@ -164,7 +164,7 @@ internal sealed class ProduceHandler(
             "The produce rate exceeds the available bandwidth to object storage. Reduce the rate, enable "
             + "compression, or add bandwidth.";
         context.Connection.Commands.Break();
-        if (recordAccess.MayLogRefusal())
+        if (recordAccess.MayLog("produce requests that timed out before their upload"))
         {
             recordAccess.Log.Warning("A produce request timed out before its upload. {Reason:l}", Reason);
         }

@@ -135,7 +135,15 @@ internal sealed class ListOffsetsHandler(TopicAccess broker) : Handler<ListOffse
         }
         catch (Exception failure) when (failure is StoreException or RecordFormatException)
         {
-            broker.Log.Warning("Cannot look up offsets of {Topic}-{Partition}: {Reason:l}", topic.Name, wanted.PartitionIndex, failure.Message);
+            if (broker.MayLogRead(failure, topic.Name, wanted.PartitionIndex))
+            {
+                broker.Log.Warning(
+                    "Cannot look up offsets of {Topic}-{Partition}: {Reason:l}",
+                    topic.Name,
+                    wanted.PartitionIndex,
+                    failure.Message);
+            }
+
             answer.ErrorCode = ErrorCode.KafkaStorageError;
         }
     }

@@ -12,7 +12,14 @@ public sealed class RateLimitedLog(ILogger log, TimeProvider timeProvider)
     /// <summary>The most lines written in one second.</summary>
     public const int LinesPerSecond = 10;
 
+    /// <summary>The most causes that are counted separately in one minute.</summary>
+    public const int MaxCauses = 32;
+
     private readonly Lock _lock = new();
+
+    /// <summary>The causes that were logged in this minute, and the number of later lines for each.</summary>
+    private readonly Dictionary<string, long> _repeats = new(StringComparer.Ordinal);
+
     private long _secondStart = timeProvider.GetTimestamp();
     private int _written;
     private long _leftOut;
@@ -64,5 +71,48 @@ public sealed class RateLimitedLog(ILogger log, TimeProvider timeProvider)
         }
 
         return true;
+    }
+
+    /// <summary>
+    /// Whether the caller may log a cause that fails many requests, such as an outage. Each cause gets one line per
+    /// minute, and then a count of the others.
+    /// </summary>
+    /// <param name="cause">Completes the sentence "similar messages were suppressed, about".</param>
+    public bool IsFirstAbout(string cause)
+    {
+        lock (_lock)
+        {
+            cause = _repeats.Count < MaxCauses || _repeats.ContainsKey(cause) ? cause : "other failures";
+            if (!_repeats.TryAdd(cause, 0))
+            {
+                _repeats[cause]++;
+                return false;
+            }
+
+            if (_repeats.Count > 1)
+            {
+                return true;
+            }
+        }
+
+        _ = WriteCountsAsync();
+        return true;
+    }
+
+    private async Task WriteCountsAsync()
+    {
+        await Task.Delay(TimeSpan.FromMinutes(1), timeProvider);
+        KeyValuePair<string, long>[] repeats;
+        lock (_lock)
+        {
+            repeats = [.. _repeats.Where(static repeat => repeat.Value > 0)];
+            _repeats.Clear();
+        }
+
+        foreach (var (cause, count) in repeats)
+        {
+            log.Event("log.suppressed").Warning(
+                "{LeftOut} similar messages were suppressed in the last minute, about {Cause:l}", count, cause);
+        }
     }
 }

@@ -59,7 +59,7 @@ internal sealed record SchemaCheck(
             all[done].Answer.ErrorMessage = isLate
                 ? "Schema validation timed out."
                 : "The topic's schemas are temporarily unavailable.";
-            if (!isLate && recordAccess.MayLogRefusal())
+            if (!isLate && recordAccess.MayLog("schemas that cannot be read"))
             {
                 recordAccess.Log.Warning("Rejecting records because their schemas cannot be read: {Reason}", failure.Message);
             }

@@ -341,7 +341,15 @@ internal sealed class ShareFetcher(
 
     private async Task FailAsync(Source source, Exception failure)
     {
-        broker.Log.Warning("Cannot read {Topic}-{Partition} for a share group: {Reason:l}", source.Topic, source.Key.Partition, failure.Message);
+        if (broker.MayLogRead(failure, source.Topic, source.Key.Partition))
+        {
+            broker.Log.Warning(
+                "Cannot read {Topic}-{Partition} for a share group: {Reason:l}",
+                source.Topic,
+                source.Key.Partition,
+                failure.Message);
+        }
+
         if (failure is MissingException)
         {
             // The state was old. The next fetch finds the objects that have replaced these.

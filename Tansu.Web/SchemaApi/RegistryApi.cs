@@ -74,7 +74,12 @@ internal sealed class RegistryApi(
         catch (Exception failure) when (Errors.IsStoreAway(failure))
         {
             // A store's own words may name its user or access key, so only the log gets them.
-            refusals.Write(LogEventLevel.Warning, "Schema registry {Method:l} request failed: {Reason:l}", call.Method, failure.Message);
+            if (refusals.IsFirstAbout("failed schema registry requests"))
+            {
+                const string Line = "Schema registry {Method:l} request failed: {Reason:l}";
+                refusals.Write(LogEventLevel.Warning, Line, call.Method, failure.Message);
+            }
+
             return failure is TimeoutException
                 ? RegistryAnswer.Error(TimedOut, "The operation timed out but may still take effect. Try again.")
                 : RegistryAnswer.Error(StoreFailed,

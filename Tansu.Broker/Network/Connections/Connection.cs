@@ -171,7 +171,8 @@ internal sealed class Connection
 
     private void CloseStale()
     {
-        Log.Closing(
+        Log.ClosingAmongMany(
+            "stale writes",
             "{Reason:l}",
             "a stale write was dropped, because the broker or its store stalled and the client may have moved on");
         Wire.Stop();

@@ -31,6 +31,15 @@ internal sealed class ConnectionLog(string remoteAddress, ILogger log, RateLimit
     public void Closing<T>(string reason, T value) =>
         Warn("Closing the connection from {RemoteAddress}: " + reason, value);
 
+    /// <summary>Like <see cref="Closing"/>, for a cause in the broker that affects many clients alike.</summary>
+    public void ClosingAmongMany<T>(string cause, string reason, T value)
+    {
+        if (complaints.IsFirstAbout(cause))
+        {
+            Closing(reason, value);
+        }
+    }
+
     /// <summary>Warns that a malformed request ends the connection.</summary>
     public void Malformed(KafkaFormatException malformed)
     {

@@ -84,7 +84,8 @@ internal sealed class Deadlines(
             if (left <= TimeSpan.Zero)
             {
                 // The client has given the request up long ago, and other clients wait behind it.
-                log.Closing(
+                log.ClosingAmongMany(
+                    "requests that timed out waiting for memory",
                     "its request timed out after waiting {AllowedMs} ms for memory",
                     (long)options.StallTimeout.TotalMilliseconds);
                 return null;
