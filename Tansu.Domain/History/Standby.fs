@@ -2,6 +2,7 @@ namespace Tansu.Domain
 
 open System
 open System.Collections.Generic
+open System.Collections.Immutable
 
 /// The part that a log plays in a pair of stores. The catalog's role is that of its store. The numbers are stored.
 type StoreRole =
@@ -121,6 +122,36 @@ module StandbyRules =
         | MarkerAppended _
         | TransactionChanged _
         | GroupChanged(_, PendingOffsetsEnded _) -> true
+        | _ -> false
+
+    /// Tracks the offsets of open transactions among the events that wait for one entry, by group and producer id.
+    let openOffsets (known: Map<string, Map<int64, ImmutableHashSet<TopicPartition>>>) (event: ShardEvent) =
+        let change groupId update =
+            known.Add(groupId, update (defaultArg (known.TryFind groupId) Map.empty))
+
+        match event with
+        | GroupChanged(groupId, PendingOffsetsCommitted(producerId, _, _, offsets)) ->
+            change groupId (fun producers ->
+                let earlier =
+                    defaultArg (producers.TryFind producerId) ImmutableHashSet<TopicPartition>.Empty
+
+                producers.Add(producerId, earlier.Union(offsets |> Seq.map _.Partition)))
+        | GroupChanged(groupId, PendingOffsetsEnded(producerId, _, _, _)) -> change groupId (Map.remove producerId)
+        | _ -> known
+
+    /// Whether an event commits a partition after another client's open transaction. The later commit wins by its time,
+    /// so the two must not share an entry.
+    let supersedes (known: Map<string, Map<int64, ImmutableHashSet<TopicPartition>>>) (event: ShardEvent) =
+        let overlaps groupId producerId (offsets: OffsetToCommit[]) =
+            defaultArg (known.TryFind groupId) Map.empty
+            |> Map.exists (fun other partitions ->
+                other <> producerId
+                && offsets |> Array.exists (fun offset -> partitions.Contains offset.Partition))
+
+        match event with
+        | GroupChanged(groupId, OffsetsCommitted(_, _, offsets)) -> overlaps groupId Absent.ProducerId offsets
+        | GroupChanged(groupId, PendingOffsetsCommitted(producerId, _, _, offsets)) ->
+            overlaps groupId producerId offsets
         | _ -> false
 
     /// The shards after a promotion. They are those of a copy, but keep their history.

@@ -111,6 +111,9 @@ internal abstract class LogFollower<TState, TEvent>(
     protected LogUpkeep<TState, TEvent>? Upkeep =>
         field ??= scope.Options.Upkeep is null ? null : new(target, OldestEntry, scope);
 
+    /// <summary>Whether no event waits for the next entry.</summary>
+    protected bool IsFlushed => _events.Count == 0;
+
     /// <summary>The note of an entry that only carries bytes for a base.</summary>
     protected StandbyNote CarrierNote => scope.Source.NoteForOther(StoreRole.Following) with
     {
@@ -190,7 +193,8 @@ internal abstract class LogFollower<TState, TEvent>(
                 }
 
                 if (_events.Count > 0 && (_headBytes + head.Head.Length > scope.Options.HeadBytes
-                    || _payload.Length + head.PayloadLength > scope.Options.PayloadBytes))
+                    || _payload.Length + head.PayloadLength > scope.Options.PayloadBytes
+                    || NeedsOwnTime(entry.Events)))
                 {
                     await FlushAsync(scope.Cut, cancellationToken);
                 }
@@ -221,6 +225,9 @@ internal abstract class LogFollower<TState, TEvent>(
 
     /// <summary>Returns the standby's events for an entry of the source, and plans their payload.</summary>
     protected abstract IEnumerable<TEvent> Translate(EntryHead head, IReadOnlyList<TEvent> events, PayloadPlan payload);
+
+    /// <summary>Whether events would have another effect if they shared the time of the waiting ones.</summary>
+    protected virtual bool NeedsOwnTime(IReadOnlyList<TEvent> events) => false;
 
     /// <summary>Copies the bytes that a state has in entries. Returns the state that refers to the copies.</summary>
     protected abstract Task<TState> CarryAsync(Published<TState> known, CancellationToken cancellationToken);

@@ -1,4 +1,6 @@
 using System.Collections.Concurrent;
+using System.Collections.Immutable;
+using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
@@ -21,6 +23,7 @@ internal sealed class ShardFollower(int index, FollowScope scope)
     /// <summary>The standby's last entry after which objects may be superfluous.</summary>
     private long _deletingEntry;
 
+    private FSharpMap<string, FSharpMap<long, ImmutableHashSet<TopicPartition>>> _openOffsets = new([]);
     private long _sweptEntry;
     private DateTimeOffset _sweptAt;
 
@@ -89,6 +92,11 @@ internal sealed class ShardFollower(int index, FollowScope scope)
         EntryHead head, IReadOnlyList<ShardEvent> events, PayloadPlan payload)
     {
         var (shift, place) = (payload.Add(head.Number, 0, head.PayloadLength), ChunkSource.NewInlineEntry(head.Number));
+        if (IsFlushed)
+        {
+            _openOffsets = new([]);
+        }
+
         foreach (var happened in events)
         {
             if (happened is ShardEvent.BatchAppended { batch: { DataObject: null } batch })
@@ -106,10 +114,14 @@ internal sealed class ShardFollower(int index, FollowScope scope)
                 _deletingEntry = Target.End.Entry + 1;
             }
 
+            _openOffsets = StandbyRules.openOffsets(_openOffsets, happened);
             HasEnds |= StandbyRules.endsTransaction(happened);
             yield return StandbyRules.shardEvent(shift, happened);
         }
     }
+
+    protected override bool NeedsOwnTime(IReadOnlyList<ShardEvent> events) =>
+        !_openOffsets.IsEmpty && events.Any(happened => StandbyRules.supersedes(_openOffsets, happened));
 
     protected override Task PrepareAsync(
         List<ShardEvent> events, Published<ShardState> after, CancellationToken token) =>

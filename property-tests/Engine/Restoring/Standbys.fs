@@ -133,6 +133,48 @@ let tests =
             promoted.Restore("t", "t", None) |> ignore
             Expect.equal (restoredViews promoted) views "undeleted")
 
+        for name, laterProducer in [ "a plain commit", None; "another transaction", Some 8L ] do
+            following $"{name} after a transaction's offset wins there too" (fun world source _ ->
+                let key: TopicPartition = { TopicId = (source.Topic "t").Id; Partition = 0 }
+
+                let submit command =
+                    world.Clock.Pass 10L
+                    source.Submit(source.Cluster.ShardOf "a", command) |> ignore
+
+                let commit producer offset =
+                    let offsets: OffsetToCommit[] = [|
+                        { Partition = key; Offset = offset; LeaderEpoch = 0; Metadata = "" }
+                    |]
+
+                    match producer with
+                    | None -> plainCommit offsets
+                    | Some producerId -> pendingCommit producerId 1L Group.initial offsets
+                    |> fun command -> submit (AskGroup("a", command))
+
+                commit (Some 7L) 0L
+                commit laterProducer 1L
+                follow world source
+
+                for producerId in Option.toList laterProducer @ [ 7L ] do
+                    let marker =
+                        Tansu.Engine.Transactions.MarkerBatch.Of(producerId, 0s, true, world.Clock.NowMs)
+
+                    let markers: MarkersToWrite = {
+                        ProducerId = producerId
+                        Number = 1L
+                        IsCommit = true
+                        Partitions = [||]
+                        Groups = [| "a" |]
+                        Marker = marker.Marker
+                    }
+
+                    source.Submit(source.Cluster.ShardOf "a", WriteMarkers markers, marker.Payload)
+                    |> ignore
+
+                follow world source
+                use promoted = promote world
+                Expect.equal (restoredView promoted "t").Offsets (Map [ ("a", 0), 1L ]) "the later offset")
+
         following "the moments that it has missed are refused" (fun world source produce ->
             for _ in 1..40 do
                 produce (String('x', 300))

@@ -59,6 +59,28 @@ let restoredViews (broker: Broker) =
         for name in broker.Cluster.Catalog.TopicsByName.Keys -> name, restoredView broker name
     ]
 
+let plainCommit (offsets: OffsetToCommit[]) =
+    CommitOffsets {
+        MemberId = ""
+        InstanceId = null
+        Generation = -1
+        Broker = 1L
+        KnownCommitEntry = 0L
+        Offsets = offsets
+    }
+
+let pendingCommit (producerId: int64) (number: int64) (group: Group) (offsets: OffsetToCommit[]) =
+    CommitInTransaction {
+        MemberId = ""
+        InstanceId = null
+        Generation = -1
+        ProducerId = producerId
+        ProducerEpoch = 0s
+        Number = number
+        Known = (Group.transactionOf producerId group).Offsets
+        Offsets = offsets
+    }
+
 /// A transaction of the model.
 type Modelled = { Records: List<string * int * int>; mutable IsCommitted: bool }
 
@@ -191,18 +213,7 @@ type Story(world: World, random: Random, skewsMs: int64[]) =
                 Shard.group name shard.Replica.Current.State
                 |> ValueOption.defaultValue Group.initial
 
-            let commit: TransactionalCommit = {
-                MemberId = ""
-                InstanceId = null
-                Generation = -1
-                ProducerId = producerId
-                ProducerEpoch = 0s
-                Number = number
-                Known = (Group.transactionOf producerId group).Offsets
-                Offsets = offsetAtEnd (anyPartition ())
-            }
-
-            submit shard (AskGroup(name, CommitInTransaction commit)) None
+            submit shard (AskGroup(name, pendingCommit producerId number group (offsetAtEnd (anyPartition ())))) None
         | ValueSome _ ->
             let topic, partition, key as chosen = anyPartition ()
 
@@ -217,17 +228,7 @@ type Story(world: World, random: Random, skewsMs: int64[]) =
 
     let commit () =
         let name = pick groups
-
-        let commit: GroupCommit = {
-            MemberId = ""
-            InstanceId = null
-            Generation = -1
-            Broker = 1L
-            KnownCommitEntry = 0L
-            Offsets = offsetAtEnd (anyPartition ())
-        }
-
-        submit (broker.Cluster.ShardOf name) (AskGroup(name, CommitOffsets commit)) None
+        submit (broker.Cluster.ShardOf name) (AskGroup(name, plainCommit (offsetAtEnd (anyPartition ())))) None
 
     let deleteRecords () =
         let topic, number, key = anyPartition ()
