@@ -105,6 +105,15 @@ public sealed class ByteBudget
         }
     }
 
+    /// <summary>Counts bytes that are in use already, even beyond the limit. Later callers wait instead.</summary>
+    public void Charge(long bytes)
+    {
+        lock (_lock)
+        {
+            _heldBytes += bytes;
+        }
+    }
+
     /// <summary>Gives back granted bytes.</summary>
     public void Release(long bytes)
     {

@@ -173,6 +173,10 @@ internal abstract class Handler<TRequest, TResponse> : Handler
 
             context.RequestMemory = new HeldMemory(budget, costBytes);
         }
+        else
+        {
+            context.ChargeObjects(costBytes);
+        }
 
         return RespondAsync(context, request);
     }

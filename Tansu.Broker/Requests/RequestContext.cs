@@ -207,6 +207,9 @@ internal sealed class RequestContext(
     /// <summary>Leaves the request's memory to the garbage collector, because the store may still read it.</summary>
     public void AbandonFrame() => frame?.Abandon();
 
+    /// <inheritdoc cref="FrameBuffer.ChargeObjects"/>
+    public void ChargeObjects(long costBytes) => frame?.ChargeObjects(costBytes);
+
     /// <summary>
     /// Keeps something until the reply has been sent, such as memory that the response refers to. It is then disposed,
     /// also if there is no reply.

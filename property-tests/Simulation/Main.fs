@@ -7,6 +7,7 @@ let tests () = [
     JobQueue.background Simulation.ClientRuns.Tests.tests
     Tier.all Simulation.ClientRuns.HealthyHour.tests
     JobQueue.background (Tier.ci Simulation.LeaseRaceTests.tests)
+    JobQueue.background (Tier.ci Simulation.FullQueues.tests)
 ]
 
 let commands () =
@@ -14,6 +15,7 @@ let commands () =
         "simulate", Simulation.Tests.simulate
         Simulation.Workers.command, Simulation.Workers.serve
         Simulation.ClientRuns.HealthyHour.command, Simulation.ClientRuns.HealthyHour.record
+        Simulation.FullQueues.command, Simulation.FullQueues.check
     ]
 
 [<EntryPoint>]

@@ -318,7 +318,8 @@ internal sealed class Connection
     {
         // Only the bytes of a login can be shorter than an API key.
         var api = BinaryPrimitives.TryReadInt16BigEndian(frame.Memory.Span, out var key) ? key : (short)-1;
-        if (api == _newestApi && _processor.IsPipelined(api))
+        if (api == _newestApi && _processor.IsPipelined(api)
+            && (api != OffsetCommitRequest.ApiKey || frame.TryPipelineCommit()))
         {
             return;
         }

@@ -16,8 +16,11 @@ public sealed class FrameBuffer : IDisposable
     /// </summary>
     public const int FirstBytes = 64 * 1024;
 
-    /// <summary>The objects of a produce request that waits for its commit. 4 KiB.</summary>
-    private const int PendingProduceBytes = 4 * 1024;
+    /// <summary>The objects of a pipelined request that waits for the store. 4 KiB.</summary>
+    private const int PendingBytes = 4 * 1024;
+
+    /// <summary>The further objects of an offset commit, for each byte of the request.</summary>
+    private const long CommitBytesPerByte = 12;
 
     private readonly RequestBudget _budget;
     private readonly int _length;
@@ -26,6 +29,7 @@ public sealed class FrameBuffer : IDisposable
     private readonly ByteBudget _first;
     private long _heldFirstBytes;
     private long _heldLargeBytes;
+    private long _heldCommitBytes;
     private int _filled;
     private bool _isAbandoned;
 
@@ -79,7 +83,7 @@ public sealed class FrameBuffer : IDisposable
         RequestBudget budget, int length, int rank, bool followsProduce, CancellationToken cancellationToken)
     {
         var (first, bytes) = length > FirstBytes ? (budget.Beginnings, FirstBytes)
-            : followsProduce ? (budget.Large, length + PendingProduceBytes)
+            : followsProduce ? (budget.Large, length + PendingBytes)
             : (budget.Small, length);
         await first.HoldAsync(bytes, rank, cancellationToken).ConfigureAwait(false);
         try
@@ -90,6 +94,24 @@ public sealed class FrameBuffer : IDisposable
         {
             first.Release(bytes);
             throw;
+        }
+    }
+
+    /// <summary>Reserves memory for an offset commit to run beside earlier ones. False if there is none.</summary>
+    public bool TryPipelineCommit()
+    {
+        var bytes = PendingBytes + (CommitBytesPerByte * _length);
+        _heldCommitBytes = _budget.Commits.TryHold(bytes) ? bytes : 0;
+        return _heldCommitBytes != 0;
+    }
+
+    /// <summary>Counts the objects of a pipelined produce request, if it has more than two partitions.</summary>
+    public void ChargeObjects(long costBytes)
+    {
+        if (_first == _budget.Large && costBytes > PendingBytes / 2)
+        {
+            _first.Charge(costBytes);
+            _heldFirstBytes += costBytes;
         }
     }
 
@@ -139,6 +161,11 @@ public sealed class FrameBuffer : IDisposable
         if (!_isAbandoned)
         {
             _budget.Arrays.Return(bytes);
+        }
+
+        if (_heldCommitBytes != 0)
+        {
+            _budget.Commits.Release(_heldCommitBytes);
         }
 
         // Release both: the request holds both if an exception interrupted its growth.

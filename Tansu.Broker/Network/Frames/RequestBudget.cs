@@ -3,7 +3,7 @@ using Tansu.Adapters.Memory;
 namespace Tansu.Broker.Network;
 
 /// <summary>
-/// Limits the memory that the requests of all connections hold. There are three budgets, so that no two requests can
+/// Limits the memory that the requests of all connections hold. The budgets are separate, so that no two requests can
 /// wait for each other, and small requests such as heartbeats never wait for large ones.
 /// </summary>
 /// <remarks>
@@ -24,6 +24,7 @@ public sealed class RequestBudget
         Small = new ByteBudget(options.MaxSmallRequestBytes);
         Beginnings = new ByteBudget(options.MaxBeginningBytes);
         Large = new ByteBudget(options.MaxLargeRequestBytes);
+        Commits = new ByteBudget(options.MaxSmallRequestBytes);
         Arrays = new RequestArrays(Math.Min(MaxUnusedArrayBytes, options.MaxSmallRequestBytes / 2));
     }
 
@@ -35,6 +36,9 @@ public sealed class RequestBudget
 
     /// <summary>The budget of larger requests, and of those that follow an unanswered produce request.</summary>
     public ByteBudget Large { get; }
+
+    /// <summary>The budget for the objects of pipelined offset commits. No request waits for it.</summary>
+    public ByteBudget Commits { get; }
 
     /// <summary>Whether a request waits for memory that other requests hold.</summary>
     public bool HasWaiters => Small.HasWaiters || Beginnings.HasWaiters || Large.HasWaiters;

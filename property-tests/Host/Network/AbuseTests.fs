@@ -86,6 +86,25 @@ let private connections =
                 Expect.equal server.Listener.RefusedConnectionCount (int64 refused) "counted"
                 Expect.equal (warnings server).Length RateLimitedLog.LinesPerSecond "within one second"
             }
+
+        testCase "each cause of failures gets one line per minute, and a count" (fun () ->
+            let time, lines = ManualTime(), Collections.Concurrent.ConcurrentQueue<string>()
+
+            let sink = {
+                new Serilog.Core.ILogEventSink with
+                    member _.Emit line = lines.Enqueue(line.RenderMessage())
+            }
+
+            let log =
+                RateLimitedLog(Serilog.LoggerConfiguration().WriteTo.Sink(sink).CreateLogger(), time)
+
+            let causes = List.replicate 600 "an outage" @ List.init 100 string
+            let logged = List.filter log.IsFirstAbout causes
+            Expect.equal logged ("an outage" :: List.init RateLimitedLog.MaxCauses string) "the first lines"
+            time.Advance(TimeSpan.FromMinutes 1.0)
+            until "the counts are logged" (fun () -> lines.Count = 2)
+            Expect.contains lines "599 similar messages were suppressed in the last minute, about an outage" "counted"
+            Expect.isTrue (log.IsFirstAbout "an outage") "in the next minute")
     ]
 
 /// Processor that serves one API in one version.
