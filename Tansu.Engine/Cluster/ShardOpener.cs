@@ -47,6 +47,7 @@ internal sealed class ShardOpener(
         keptFrom: default);
 
     private readonly MergeMemory _mergeMemory = new(options.CompactionMemoryBytes * 2);
+    private readonly RecentCopies _copies = new();
     private readonly ShardSettings _settings =
         new(options.ProducerIdExpirationMs, options.Groups, options.Transactions);
 
@@ -120,6 +121,8 @@ internal sealed class ShardOpener(
             MemoryBytes = options.CompactionMemoryBytes,
             MergeMemory = _mergeMemory,
             Disk = options.Disk,
+            Copies = _copies,
+            HasDataStore = store.Data is not null,
 
             // A data store or a standby needs a copy anyway, and copying holds a whole object in memory.
             LinksFiles = store.Data is null && options.Stores is null,
@@ -129,6 +132,7 @@ internal sealed class ShardOpener(
             BusyAfter = PassTurn.BusyAfter / shardCount,
             Grace = options.GarbageGrace,
             History = () => replicaOptions.History?.Length() ?? TimeSpan.Zero,
+            IsHistorySet = () => catalog() is { } known && known.History.KeptMs.TryGet(out var keptMs) && keptMs > 0,
             CatchUpSettingsAsync = replicaOptions.CatchUpSettingsAsync,
             ListHoldsAsync = (mayBeKnown, token) => Holds!.ListAsync(mayBeKnown, token),
             ProveLogAsync = token => observer.Guard?.ProveAsync(token) ?? Task.CompletedTask,

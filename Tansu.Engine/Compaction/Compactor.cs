@@ -15,6 +15,9 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 /// </summary>
 public sealed class Compactor
 {
+    /// <summary>Limits the portions of a requested erasure, since producers may keep adding work.</summary>
+    private const int MaxErasureRounds = 64;
+
     /// <summary>A pass frees dead pages for this long, so that merging goes on while a huge topic is deleted.</summary>
     private static readonly TimeSpan FreeingTime = TimeSpan.FromSeconds(10);
 
@@ -78,6 +81,12 @@ public sealed class Compactor
 
     /// <summary>Counts of all passes that have ended, and of jobs for other brokers.</summary>
     public CompactionCounts Counts { get; private set; }
+
+    /// <summary>Whether the last run postponed merging or compaction until retained space is released.</summary>
+    public bool MergingWaitsForSpace { get; private set; }
+
+    /// <inheritdoc cref="Eraser.WaitsForSpace"/>
+    public bool ErasureWaitsForSpace => _eraser.WaitsForSpace;
 
     /// <summary>The bytes that have yet to move into segments. Walks the whole index.</summary>
     public long FreshBytes => CompactionPlan.freshBytes(_options.Limits, _shard.Replica.Current.State);
@@ -176,6 +185,8 @@ public sealed class Compactor
         }
 
         await InScopeAsync(DeleteAsync, cancellationToken, onCounted);
+        _options.Copies.Clear();
+        MergingWaitsForSpace = false;
 
         // The history begins anew with a checkpoint.
         await _shard.Replica.TrimAsync(cancellationToken);
@@ -247,7 +258,9 @@ public sealed class Compactor
         // A shard that was added has an empty state until its first use, so the pass would find no work.
         await (scope.Replica.IsRead ? Task.CompletedTask : scope.Replica.CatchUpAsync(_options.StoreTimeout));
         scope.RestLeft = _options.MostRest;
+        await scope.Guard.TryWithoutLimitAsync(() => scope.Space.FindRetentionAsync(scope.Token));
         await scope.Guard.TryWithoutLimitAsync(() => CompactAsync(scope));
+        MergingWaitsForSpace = scope.Space is { IsRetained: true, Postponed: > 0 };
         await scope.Guard.TryWithoutLimitAsync(() => _retention.ExpireInsideAsync(scope, isExact: false));
         await scope.Guard.TryWithoutLimitAsync(() => _eraser.EraseIfDueAsync(scope));
         await scope.Guard.TryWithoutLimitAsync(() => _shelves.CollectAsync(scope, _merger));
@@ -268,7 +281,7 @@ public sealed class Compactor
         var keptFrom = _linker is null ? null : await _linker.LinkAsync(scope, cleanup);
         ShardState Mergeable() =>
             keptFrom is { } entry ? LinkPlan.before(entry, scope.LastingState()) : scope.LastingState();
-        if (!await _merger.MoveFreshAsync(scope, Mergeable))
+        if (!await _merger.MoveFreshAsync(scope, Mergeable) && scope.Space.Postponed == 0)
         {
             return;
         }
@@ -302,7 +315,7 @@ public sealed class Compactor
         await _retention.ExpireAsync(scope, scope.Cleanups());
         var half = scope.State.Partitions.Sum(static item => Math.Max(0L, item.Value.Chunks.Count - 1)) / 2;
         bool IsHalved() => scope.Counts.ChunksReplaced - scope.Counts.ChunksMade >= half;
-        if (!await _merger.MoveFreshAsync(scope, () => scope.State))
+        if (!await _merger.MoveFreshAsync(scope, () => scope.State) && scope.Space.Postponed == 0)
         {
             return;
         }
@@ -325,24 +338,43 @@ public sealed class Compactor
             return await _eraser.EraseAsync(scope, isRequested: true);
         }
 
+        if (disk.Look() == RoomLevel.Ample && await TryEraseAsync(scope) is { } isErased)
+        {
+            return isErased;
+        }
+
+        // Compaction by key frees its originals only between two rounds.
+        var removed = -1L;
+        for (var round = 0; round < MaxErasureRounds && removed < scope.Counts.RecordsRemoved; round++)
+        {
+            removed = scope.Counts.RecordsRemoved;
+            await _roomMaker.MakeAsync(scope, disk, isErasing: true);
+            if (await TryEraseAsync(scope) is { } isComplete)
+            {
+                return isComplete;
+            }
+        }
+
+        scope.Space.IsLifted = true;
+        return await _eraser.EraseAsync(scope, isRequested: true);
+    }
+
+    /// <summary>Returns whether a requested erasure is complete; null if it may have lacked disk space.</summary>
+    private async Task<bool?> TryEraseAsync(CompactionScope scope)
+    {
+        var postponed = scope.Space.Postponed;
         try
         {
-            if (disk.Look() == RoomLevel.Ample && await _eraser.EraseAsync(scope, isRequested: true))
+            if (await _eraser.EraseAsync(scope, isRequested: true))
             {
                 return true;
             }
         }
         catch (StoreUnavailableException failure) when (failure.IsFull)
         {
-            // The portions need less room.
+            return null;
         }
 
-        if (disk.Look() == RoomLevel.Ample)
-        {
-            return false;
-        }
-
-        await _roomMaker.MakeAsync(scope, disk, isErasing: true);
-        return await _eraser.EraseAsync(scope, isRequested: true);
+        return scope.Space.Postponed > postponed || _options.Disk?.Look() > RoomLevel.Ample ? null : false;
     }
 }

@@ -26,6 +26,9 @@ public sealed record CompactorOptions
     /// <summary>The room on the disk of a directory; null for other stores.</summary>
     public DiskRoom? Disk { get; init; }
 
+    /// <summary>Whether segments go to a data store, and so take no space on <see cref="Disk"/>.</summary>
+    public bool HasDataStore { get; init; }
+
     /// <summary>Whether a directory's sealed log files may become data objects.</summary>
     public bool LinksFiles { get; init; }
 
@@ -40,6 +43,9 @@ public sealed record CompactorOptions
 
     /// <summary>Returns the length of the history. Objects stay for that long if it is more than the grace.</summary>
     public Func<TimeSpan> History { get; init; } = static () => TimeSpan.Zero;
+
+    /// <summary>Whether an operator has set a recovery window, which low disk space does not discard.</summary>
+    public Func<bool> IsHistorySet { get; init; } = static () => false;
 
     /// <summary>Reads the catalog to its end, so that the settings of topics and the history are current.</summary>
     public Func<Task> CatchUpSettingsAsync { get; init; } = static () => Task.CompletedTask;
@@ -110,6 +116,9 @@ public sealed record CompactorOptions
     /// Receives one line about each thing that an operator should look at, such as damaged records. Must not throw.
     /// </summary>
     public Action<string>? OnNotice { get; init; }
+
+    /// <summary>The copies of all shards on <see cref="Disk"/>.</summary>
+    internal RecentCopies Copies { get; init; } = new();
 
     /// <summary>The most bytes of records in one job of merging.</summary>
     internal long JobBytes => MemoryBytes / 2;

@@ -71,6 +71,18 @@ internal static class KnownProblems
         return cluster.Disk is { IsShort: true } ? new("space", "The store's disk is nearly full.", Remedy) : null;
     }
 
+    private static string? FindPostponedWork(Cluster cluster)
+    {
+        if (cluster.Shards.Any(static shard => shard.Compactor.ErasureWaitsForSpace))
+        {
+            return "Erasure is waiting for disk space, so deleted records may remain past the --erase-within deadline.";
+        }
+
+        return cluster.Shards.Any(static shard => shard.Compactor.MergingWaitsForSpace)
+            ? "Merging and compaction are waiting for disk space, to leave the rest to producers."
+            : null;
+    }
+
     private static ProblemReport? FindLostBrokers(Cluster cluster)
     {
         const string Remedy = "Check its log, machine and network, then restart it. Its clients move to other brokers.";
@@ -88,6 +100,11 @@ internal static class KnownProblems
         problems.Add("store", () => reads?.Failure is { } failure ? OfReads(failure, reads.Since) : null);
         AddRequests(problems, "writes", "Writes to the store", cluster.LogStoreMonitor?.Writes);
         problems.Add("space", () => FindSpaceProblem(cluster));
+        problems.Add(
+            "maintenance",
+            "Add storage capacity, shorten the recovery window (`tansu cluster set-history`) or release forks. "
+            + "`tansu erase` needs little space, but discards all recovery points and ends forks.",
+            () => FindPostponedWork(cluster));
         problems.Add(
             "lifecycle",
             BucketPolicies.ExpiryRemedy,

@@ -41,6 +41,7 @@ let tests =
         GarbageGrace.tests
         Erasing.tests
         LinkedFiles.tests
+        LeavingSpace.tests
         ActiveSegments.tests
         Shelving.tests
         ProducerIds.tests

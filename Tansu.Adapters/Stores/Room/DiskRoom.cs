@@ -92,6 +92,16 @@ public sealed class DiskRoom
     /// <summary>Measures the disk, and returns its level.</summary>
     internal RoomLevel Look() => Measure(recordBytes: 0);
 
+    /// <summary>Measures the disk, and returns its sizes.</summary>
+    internal (long TotalBytes, long FreeBytes, long WorkingBytes) MeasureSizes()
+    {
+        Look();
+        lock (_gate)
+        {
+            return (_totalBytes, _freeBytes, RoomPlan.WorkingBytes(_totalBytes));
+        }
+    }
+
     /// <summary>Returns the level by which to judge a round with this many bytes of records.</summary>
     internal RoomLevel Admit(long recordBytes)
     {

@@ -20,6 +20,9 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
 
     private readonly PageRewriter _pages = new(scope);
 
+    /// <summary>The offset of the first chunk that lacked disk space. The cleaner rewrites nothing after it.</summary>
+    private long? _stoppedAt;
+
     /// <summary>The result of the last pass that succeeded.</summary>
     public CleaningProgress Progress { get; private set; }
 
@@ -29,7 +32,7 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
             ? cleaning.DirtyFromOffset
             : Math.Max(cleaning.DirtyFromOffset, known.IndexedToOffset);
 
-    /// <summary>Runs one pass over a partition; false if it or its settings have changed meanwhile.</summary>
+    /// <summary>Runs one pass over a partition; false if it or its settings changed, or space ran out.</summary>
     /// <param name="cleaning">The part to read.</param>
     /// <param name="activeOffset">See <see cref="CleaningRule.ActiveOffset"/>.</param>
     /// <param name="known">The result of the partition's previous pass, if that is known.</param>
@@ -37,6 +40,11 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
     public async Task<bool> CleanAsync(
         Cleaning cleaning, long activeOffset = long.MaxValue, CleaningProgress known = default)
     {
+        if (_stoppedAt is not null)
+        {
+            return false;
+        }
+
         scope.MayDrop = () => planned.StillAllow(cleaning.Partition.TopicId);
         try
         {
@@ -85,11 +93,11 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
             DropsControlBatch = header => header.BaseOffset < Math.Min(endOffset, activeOffset),
         };
         Task<Chunk[]?> Rewrite(Chunk chunk) => RewriteAsync(chunk, rule);
-        var markersBelow = MarkersRemovedBelow(rule);
+        long MarkersBelow() => Math.Min(MarkersRemovedBelow(rule), _stoppedAt ?? long.MaxValue);
         var pages = scope.Reader.Index.WalkAsync(cleaning.Pages, page => page.BaseOffset < endOffset, scope.Token);
         await foreach (var page in pages)
         {
-            if (!await _pages.RewriteAsync(cleaning.Partition, page, Rewrite, markersBelow))
+            if (!await _pages.RewriteAsync(cleaning.Partition, page, Rewrite, MarkersBelow) || _stoppedAt is not null)
             {
                 return false;
             }
@@ -174,6 +182,11 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
             }
         }
 
+        if (_stoppedAt is not null)
+        {
+            return false;
+        }
+
         var cleanEnd = Math.Min(rule.EndOffset, rule.ActiveOffset);
         var cleanedTo = cleanEnd > cleaning.DirtyFromOffset ? cleanEnd : 0;
         return await ReplaceAsync(cleaning.Partition, old, made, rule, cleanedTo);
@@ -214,6 +227,11 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
     /// </summary>
     private async Task<Chunk[]?> RewriteAsync(Chunk chunk, CleaningRule rule)
     {
+        if (_stoppedAt is not null)
+        {
+            return null;
+        }
+
         // Load into an array of its own, since the writer needs the remaining batches until the segment is uploaded.
         var bytes = await scope.LoadAsync(chunk, memory: null);
         var kept = new List<(ReadOnlyMemory<byte> Batch, RecordBatchHeader Header)>();
@@ -248,6 +266,12 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
 
         if (!isChanged)
         {
+            return null;
+        }
+
+        if (length > 0 && !scope.Space.Admits(scope.Writer.Length + length))
+        {
+            _stoppedAt = chunk.BaseOffset;
             return null;
         }
 

@@ -18,7 +18,8 @@ internal sealed class DeletedBytes(CompactionScope scope)
     private string LogName => scope.Reader.LogName;
 
     /// <summary>Finds the objects, in portions that fit into memory, and marks the parts that have none.</summary>
-    public async IAsyncEnumerable<HashSet<string>> FindAsync()
+    /// <returns>The names, each with an estimate of the bytes that its rewrite copies.</returns>
+    public async IAsyncEnumerable<Dictionary<string, long>> FindAsync()
     {
         // Objects of pages, of the ledger and of the archive have no records.
         var state = scope.State;
@@ -55,7 +56,7 @@ internal sealed class DeletedBytes(CompactionScope scope)
             if (fromMs == long.MaxValue || lengths.Count >= scope.Options.MemoryBytes / 4 / ObjectBytes)
             {
                 var found = await CompareAsync(lengths);
-                await MarkAsync(parts, ObjectListing.TimesOf(LogName, found));
+                await MarkAsync(parts, ObjectListing.TimesOf(LogName, found.Keys));
                 lengths.Clear();
                 parts.Clear();
                 yield return found;
@@ -67,7 +68,8 @@ internal sealed class DeletedBytes(CompactionScope scope)
             .Where(static one => !one.Chunks.IsEmpty && one.Chunks[0].BaseOffset < one.LogStartOffset)
             .Select(static one => one.Chunks[0].Source.ObjectName)
             .OfType<string>()
-            .ToHashSet(StringComparer.Ordinal);
+            .Distinct(StringComparer.Ordinal)
+            .ToDictionary(static name => name, static _ => 0L, StringComparer.Ordinal);
         if (unlisted.Count > 0)
         {
             yield return unlisted;
@@ -93,7 +95,7 @@ internal sealed class DeletedBytes(CompactionScope scope)
     }
 
     /// <summary>Compares the lengths of objects with their needed chunks.</summary>
-    private async Task<HashSet<string>> CompareAsync(Dictionary<string, long> lengths)
+    private async Task<Dictionary<string, long>> CompareAsync(Dictionary<string, long> lengths)
     {
         // The chunks of an unreadable page count as not needed, so their objects stay in the result and the erasure is
         // not complete.
@@ -119,15 +121,16 @@ internal sealed class DeletedBytes(CompactionScope scope)
             }
         }
 
+        var found = cut.ToDictionary(static name => name, name => lengths[name], StringComparer.Ordinal);
         foreach (var (name, length) in lengths)
         {
             if (!cut.Contains(name) && await HasDeletedBytesAsync(name, length, needed.GetValueOrDefault(name)))
             {
-                cut.Add(name);
+                found[name] = needed.GetValueOrDefault(name);
             }
         }
 
-        return cut;
+        return found;
 
         async Task CountAsync(Partition partition, List<Use> uses)
         {

@@ -20,6 +20,12 @@ internal sealed class Eraser(
     /// <summary>The start of the last erasure, complete or not.</summary>
     private DateTimeOffset _triedAt = DateTimeOffset.MinValue;
 
+    /// <summary>While erasure lacks disk space: the start of that, and the portion that is worth a retry.</summary>
+    private (DateTimeOffset Since, long WantedBytes)? _shortage;
+
+    /// <summary>Whether a lack of disk space endangers the deadline. For any thread.</summary>
+    public bool WaitsForSpace { get; private set; }
+
     /// <summary>The start of the last complete erasure.</summary>
     public DateTimeOffset ErasedAt { get; set; }
 
@@ -29,15 +35,30 @@ internal sealed class Eraser(
         var now = scope.Now;
         if (scope.Options.ErasePeriod is not { } period
             || now - ErasedAt < period
-            || now - _triedAt < period / 8
+            || (now - _triedAt < period / 8 && !HasGainedSpace(scope))
             || scope.Claim.IsLost)
         {
             return;
         }
 
         _triedAt = now;
-        if (!await EraseAsync(scope, isRequested: false) && !scope.Claim.IsLost)
+        var postponed = scope.Space.Postponed;
+        var since = _shortage?.Since ?? now;
+        _shortage = null;
+        if (await EraseAsync(scope, isRequested: false) || scope.Claim.IsLost)
         {
+            return;
+        }
+
+        if (scope.Space.Postponed > postponed)
+        {
+            // Unless the originals are retained, an emergency run frees their space within seconds.
+            _shortage = (since, scope.Space.MeasurePortion() + (scope.Options.JobBytes / 4));
+            WaitsForSpace = scope.Space.IsRetained || now - since >= period / 4;
+        }
+        else
+        {
+            WaitsForSpace = false;
             scope.Options.OnNotice?.Invoke(
                 $"log {scope.Log.Name}: some deleted records are not erased yet; if this repeats, run tansu check");
         }
@@ -66,6 +87,8 @@ internal sealed class Eraser(
         if (isComplete)
         {
             (ErasedAt, _erasedDeletions) = (begun, deletions);
+            _shortage = null;
+            WaitsForSpace = false;
         }
 
         return isComplete;
@@ -77,6 +100,9 @@ internal sealed class Eraser(
     /// </summary>
     private static Task<ShardReply> AwaitCommitsAsync(CompactionScope scope) =>
         scope.SubmitAsync(ShardCommand.NewDeleteRecords([]));
+
+    private bool HasGainedSpace(CompactionScope scope) =>
+        _shortage is { } shortage && scope.Space.MeasurePortion() >= shortage.WantedBytes;
 
     private async Task<bool> EraseDeletedAsync(CompactionScope scope)
     {

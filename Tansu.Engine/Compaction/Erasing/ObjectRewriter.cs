@@ -19,12 +19,16 @@ internal sealed class ObjectRewriter(Merger merger, Shelves shelves, Pace pace)
         var search = new DeletedBytes(scope);
         await foreach (var objects in search.FindAsync())
         {
-            await EmptyAsync(scope, objects);
+            if (!await EmptyWithinSpaceAsync(scope, objects))
+            {
+                return false;
+            }
+
             var state = scope.State;
             var lookup = new LedgerLookup(scope.Reader, state);
             var isRead = await scope.Guard.TryAsync(async () =>
             {
-                foreach (var name in objects.Order(StringComparer.Ordinal))
+                foreach (var name in objects.Keys.Order(StringComparer.Ordinal))
                 {
                     // A count that waits in the state keeps its object in the store.
                     isComplete &= !state.Objects.ContainsKey(name) && !await lookup.IsNeededAsync(name, scope.Token);
@@ -61,10 +65,45 @@ internal sealed class ObjectRewriter(Merger merger, Shelves shelves, Pace pace)
             return null;
         }
 
+        if (!scope.Space.Admits(scope.Writer.Length + chunk.Length))
+        {
+            return null;
+        }
+
         var bytes = await scope.LoadAsync(chunk, memory: null);
         scope.Writer.Begin(chunk.Length);
         scope.Writer.AddAll(bytes, logStartOffset);
         return scope.Writer.End();
+    }
+
+    /// <summary>Empties the oldest objects for whose copies there is disk space; false if others remain.</summary>
+    private async Task<bool> EmptyWithinSpaceAsync(CompactionScope scope, Dictionary<string, long> copyBytes)
+    {
+        var space = scope.Space;
+        var leftBytes = space.Admits(copyBytes.Values.Sum()) ? long.MaxValue : space.MeasurePortion();
+        var portion = new HashSet<string>(StringComparer.Ordinal);
+        foreach (var name in copyBytes.Keys.Order(StringComparer.Ordinal))
+        {
+            if (copyBytes[name] <= leftBytes)
+            {
+                portion.Add(name);
+                leftBytes -= copyBytes[name];
+            }
+        }
+
+        // Copying proceeds by partition, so an unfinished portion may free nothing. Only the looser limit stops it.
+        var isRetained = space.IsRetained;
+        space.IsRetained &= portion.All(name => copyBytes[name] == 0);
+        try
+        {
+            await EmptyAsync(scope, portion);
+        }
+        finally
+        {
+            space.IsRetained = isRetained;
+        }
+
+        return portion.Count == copyBytes.Count;
     }
 
     /// <summary>
@@ -94,7 +133,7 @@ internal sealed class ObjectRewriter(Merger merger, Shelves shelves, Pace pace)
             var pages = scope.Reader.Index.WalkAsync(partition.Pages, page => IsWanted(partition, page), scope.Token);
             await foreach (var page in pages)
             {
-                await scope.Guard.TryIntactAsync(key, () => rewriter.RewriteAsync(key, page, Copy, 0));
+                await scope.Guard.TryIntactAsync(key, () => rewriter.RewriteAsync(key, page, Copy, static () => 0));
                 if (!await scope.Claim.TakeAsync())
                 {
                     return;

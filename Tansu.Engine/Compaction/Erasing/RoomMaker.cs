@@ -22,6 +22,7 @@ internal sealed class RoomMaker(
         // The disk has reported its lack of room, and usual passes report damage. Only a first failure is reported.
         scope.Guard.FailedReads = 1;
         disk.IsMakingRoom = true;
+        scope.Space.IsLifted = true;
         try
         {
             await scope.Claim.SeizeAsync();
@@ -30,6 +31,7 @@ internal sealed class RoomMaker(
             await StepAsync(() => shelves.CollectNowAsync(scope, StraySearch.All, keepsHistory: !isErasing));
             if (isErasing || options.History() == TimeSpan.Zero)
             {
+                options.Copies.Clear();
                 await StepAsync(async () =>
                     below = await scope.Log.SealAsync(scope.Replica.Current.EntryNumber + 1, scope.Token));
             }
@@ -41,6 +43,7 @@ internal sealed class RoomMaker(
         finally
         {
             disk.IsMakingRoom = false;
+            scope.Space.IsLifted = false;
         }
 
         bool GoesOn() => isErasing || (disk.Level > RoomLevel.Ample && options.History() == TimeSpan.Zero);
@@ -90,7 +93,7 @@ internal sealed class RoomMaker(
             var objectBytes = Math.Max(options.JobBytes, disk.FileBytes);
             await foreach (var found in new DeletedBytes(scope).FindAsync())
             {
-                for (var left = new Queue<string>(found.Order(StringComparer.Ordinal)); left.Count > 0;)
+                for (var left = new Queue<string>(found.Keys.Order(StringComparer.Ordinal)); left.Count > 0;)
                 {
                     var objects = new HashSet<string>(StringComparer.Ordinal) { left.Dequeue() };
                     while (objects.Count < disk.PortionBytes / objectBytes && left.TryDequeue(out var next))

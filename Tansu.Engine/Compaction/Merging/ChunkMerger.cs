@@ -65,6 +65,7 @@ internal sealed class ChunkMerger(CompactionScope scope, ChunkLoader loader, Mer
         {
             scope.Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = _writer.Length });
             _namedAtMs = Math.Min(_namedAtMs, _writer.NamedAtMs);
+            scope.Space.Count(_writer.Length);
             await scope.PutInTurnAsync(_writer);
         }
     }

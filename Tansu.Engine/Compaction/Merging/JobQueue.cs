@@ -27,6 +27,8 @@ internal sealed class JobQueue(ChunkRange[][] planned, IReadOnlyList<IMergeHelpe
 
     public int Running => _running.Count;
 
+    public long RunningBytes => _running.Sum(static running => running.Job.Bytes);
+
     /// <summary>The number of chunks in jobs that run or are being committed.</summary>
     public int HeldChunks =>
         _running.Sum(static running => running.Job.ChunkCount) + _commits.Sum(static commit => commit.Chunks);

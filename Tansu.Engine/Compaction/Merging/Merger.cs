@@ -45,7 +45,7 @@ internal sealed class Merger(
 
     /// <summary>
     /// Moves the chunks that are fresh now into segments, which may take several plans. False if another broker has
-    /// claimed the shard.
+    /// claimed the shard, or disk space is lacking.
     /// </summary>
     public async Task<bool> MoveFreshAsync(CompactionScope scope, Func<ShardState> state)
     {
@@ -77,7 +77,7 @@ internal sealed class Merger(
         }
     }
 
-    /// <summary>Merges the chunks of jobs, and empties them; false if another broker has claimed the shard.</summary>
+    /// <summary>Merges the chunks of jobs, and empties them; false without the claim or the disk space.</summary>
     public async Task<bool> RunAsync(CompactionScope scope, ChunkRange[][] jobs)
     {
         var queue = new JobQueue(jobs, helpers?.Invoke() ?? []);
@@ -123,7 +123,7 @@ internal sealed class Merger(
         }
     }
 
-    /// <summary>Starts jobs until at least one runs; false if another broker has claimed the shard.</summary>
+    /// <summary>Starts jobs until at least one runs; false without the claim or the disk space.</summary>
     private async Task<bool> StartJobsAsync(JobQueue queue, CompactionScope scope)
     {
         while (queue.HasWaiting && (queue.IsIdle || queue.Running < WidthFor(queue.Planned)))
@@ -147,6 +147,16 @@ internal sealed class Merger(
                 {
                     break;
                 }
+            }
+
+            if (queue.IsIdle && !scope.Space.Admits(job.Bytes))
+            {
+                return false;
+            }
+
+            if (!queue.IsIdle && !scope.Space.Fits(queue.RunningBytes + job.Bytes))
+            {
+                break;
             }
 
             var readBytes = pace.IsHurried ? HurriedReadBytes : options.MemoryBytes;

@@ -52,6 +52,7 @@ internal sealed class CompactionScope : IDisposable
         (_shard, Options, _giveWay, _onCounted, Token) = (shard, options, giveWay, onCounted, cancellationToken);
         Memory = shard.Memory.Enter();
         Guard = new StepGuard(this);
+        Space = new SpaceLimit(options);
         Loader = new ChunkLoader(Log, Blobs, Reader, Memory, options.ParallelReads, options.MemoryBytes);
         Writer = new SegmentWriter(Blobs, Names, options.Limits);
     }
@@ -77,6 +78,8 @@ internal sealed class CompactionScope : IDisposable
     public CancellationToken Token { get; }
 
     public StepGuard Guard { get; }
+
+    public SpaceLimit Space { get; }
 
     public ChunkLoader Loader { get; }
 
@@ -153,6 +156,7 @@ internal sealed class CompactionScope : IDisposable
 
         Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = Writer.Length });
         _namedAtMs = Math.Min(_namedAtMs, Writer.NamedAtMs);
+        Space.Count(Writer.Length);
         await Writer.PutAsync(Token);
     }
 

@@ -6,6 +6,7 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
+open Tansu.Adapters.Stores
 open Tansu.Log
 open Tansu.Engine.Compaction
 open Tansu.Engine.Transactions
@@ -13,12 +14,12 @@ open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.PropertyTests.Replica.Rig
 
-let private write (one: Member) sequence transaction =
+let private write (one: Member) (key: byte) sequence transaction =
     task {
         let builder =
             RecordBatchBuilder(IsTransactional = true, ProducerId = 7L, ProducerEpoch = 0s, BaseSequence = sequence)
 
-        builder.Append(1L, ReadOnlyMemory [| 1uy |], ReadOnlyMemory [| byte sequence |], ReadOnlySpan.Empty)
+        builder.Append(1L, ReadOnlyMemory [| key |], ReadOnlyMemory [| byte sequence |], ReadOnlySpan.Empty)
         let bytes = builder.Build()
 
         let batch = { sequenced (partition 0) sequence bytes with Transaction = transaction }
@@ -46,37 +47,83 @@ let private offsets (one: Member) =
         return offsetsIn (records.Joined())
     }
 
+let private addition: TransactionAddition = {
+    ProducerId = 7L
+    ProducerEpoch = 0s
+    Partitions = [| struct (partition 0, 0) |]
+    Groups = [||]
+    BumpsEpoch = false
+}
+
+let private coordinatorOf (one: Member) =
+    task {
+        let coordinator =
+            TransactionCoordinator([| one.replica |], (fun _ -> ValueTask<int64> 7L), TransactionCoordinatorOptions())
+
+        let! _ = coordinator.InitializeAsync("tx", 60_000, -1L, -1s, patience)
+        return coordinator
+    }
+
 let tests =
     testList "compacting transactions" [
+        testCaseTask "aborted records stay hidden when disk space runs out within a page" (fun () ->
+            task {
+                let space = MemorySpace()
+                let! one = openMember space
+                let! coordinator = coordinatorOf one
+                let limits = { CompactionLimits.Default with PagedAtChunks = 4; UnpagedChunks = 1 }
+
+                let maintain (disk: DiskRoom) rules =
+                    let options =
+                        CompactorOptions(ClaimLease = TimeSpan.Zero, Limits = limits, Disk = disk)
+
+                    let compactor =
+                        Compactor(one.replica, one.reader, one.log, one.blobs, (fun _ -> ValueSome rules), options)
+
+                    compactor.PassAsync CancellationToken.None :> Task
+
+                // Each chunk gets a committed record and an aborted one.
+                for number in 1..10 do
+                    let! _ = coordinator.AddAsync("tx", addition, patience)
+                    do! write one (byte number) (number - 1) (int64 number)
+
+                    let! _ =
+                        coordinator.EndAsync("tx", 7L, 0s, int64 number, (number % 2 = 1), false, patience)
+
+                    if number % 2 = 0 then
+                        do! maintain null Compacting.kept
+
+                // The disk allows one batch per run.
+                let disk = DiskRoom.Of(LeavingSpace.Volume(space, 2000L), StoreOptions.Default)
+
+                for run in 1L .. 3L do
+                    do! maintain disk { Compacting.kept with Compacts = true }
+                    let state = Shard.partition (partition 0) one.replica.Current.State
+                    Expect.equal state.Pages[0].LastOffset 15L "the page has four chunks"
+
+                    let! state =
+                        one.reader.Index.WithAbortedAsync(state, 0L, 20L, CancellationToken.None)
+
+                    let listed = [ for aborted in Partition.abortedBetween 0L 20L state -> aborted.FirstOffset ]
+                    Expect.equal listed [ 4L * run + 2L .. 4L .. 18L ] "the transactions that readers skip"
+                    let! left = offsets one
+                    Expect.equal (List.find (fun offset -> offset % 4L = 2L) left) listed.Head "the first stored one"
+            })
+
         testCaseTask "keeps the committed record until another one of its key has committed" (fun () ->
             task {
-                let! one = openMember (Tansu.Adapters.Stores.MemorySpace())
+                let! one = openMember (MemorySpace())
                 let unclaimed = CompactorOptions(Grace = TimeSpan.Zero, ClaimLease = TimeSpan.Zero)
 
                 let compactor =
                     Compacting.compactorWith unclaimed { Compacting.kept with Compacts = true } one
 
-                let coordinator =
-                    TransactionCoordinator(
-                        [| one.replica |],
-                        (fun _ -> ValueTask<int64> 7L),
-                        TransactionCoordinatorOptions()
-                    )
-
-                let! _ = coordinator.InitializeAsync("tx", 60_000, -1L, -1s, patience)
-
-                let addition: TransactionAddition = {
-                    ProducerId = 7L
-                    ProducerEpoch = 0s
-                    Partitions = [| struct (partition 0, 0) |]
-                    Groups = [||]
-                    BumpsEpoch = false
-                }
+                let! coordinator = coordinatorOf one
 
                 let begun number =
                     task {
                         let! _ = coordinator.AddAsync("tx", addition, patience)
-                        do! write one (number - 1) (int64 number)
+                        do! write one 1uy (number - 1) (int64 number)
                     }
 
                 let ended (number: int) isCommit =

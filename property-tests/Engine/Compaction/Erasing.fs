@@ -43,7 +43,7 @@ type private NoFirstPass() =
 /// A store, and a search through all of its bytes.
 type Place = { Open: unit -> Task<IStore>; Holds: byte array -> Task<bool>; Cleanup: unit -> unit }
 
-let private contains (wanted: byte array) (bytes: byte array) =
+let contains (wanted: byte array) (bytes: byte array) =
     ReadOnlySpan(bytes).IndexOf(ReadOnlySpan wanted) >= 0
 
 /// A directory whose log files have this size.
@@ -128,6 +128,9 @@ type Scene(place: Place) =
     /// The `--compaction-memory` of the next start.
     member val MemoryBytes = 32L <<< 20 with get, set
 
+    /// The disk of the next start; null for unlimited space.
+    member val Disk: DiskRoom = null with get, set
+
     member _.Cluster = cluster
     member _.Store = store
     member _.Place = place
@@ -155,6 +158,7 @@ type Scene(place: Place) =
                     CommitInterval = TimeSpan.Zero,
                     EraseLimitsHistory = this.HasDeadline,
                     CompactionMemoryBytes = this.MemoryBytes,
+                    Disk = this.Disk,
                     TimeProvider = time,
                     OnNotice = (fun text -> this.Notices.Enqueue text)
                 )
@@ -173,12 +177,12 @@ type Scene(place: Place) =
 
     member this.Live(span: TimeSpan) = this.Live(span, hours 2.0)
 
-    member _.Topic(name, configs) =
+    member _.Topic(name, configs, ?partitionCount: int) =
         task {
             let wanted = {
                 Name = name
                 Id = TopicId(Guid.NewGuid())
-                PartitionCount = 1
+                PartitionCount = defaultArg partitionCount 1
                 ReplicationFactor = 1
                 Configs = Map(("retention.ms", "-1") :: configs)
             }
