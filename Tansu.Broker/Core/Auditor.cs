@@ -11,7 +11,7 @@ namespace Tansu.Broker.Core;
 internal sealed class Auditor(Cluster cluster, TimeSpan recordTimeout, ILogger log, RateLimitedLog refusals)
 {
     /// <summary>The author of changes that a broker makes because of its own settings.</summary>
-    public Actor Itself => new($"Broker:{cluster.Self.Id}", cluster.Self.Host);
+    public Actor Itself => new($"{Audit.BrokerPrefix}{cluster.Self.Id}", cluster.Self.Host);
 
     /// <summary>Submits a command to the catalog.</summary>
     public async Task<CatalogReply> SubmitAsAsync(Actor actor, CatalogCommand command, TimeSpan timeout)

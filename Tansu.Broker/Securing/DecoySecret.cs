@@ -10,8 +10,6 @@ namespace Tansu.Broker.Securing;
 /// </summary>
 internal static class DecoySecret
 {
-    private const int Bytes = 32;
-
     /// <summary>Creates the secret of a cluster that has none.</summary>
     public static async Task CreateAsync(Cluster cluster, TimeSpan timeout)
     {
@@ -20,7 +18,7 @@ internal static class DecoySecret
             return;
         }
 
-        var command = SecurityCommand.NewCreateDecoySecret(RandomNumberGenerator.GetBytes(Bytes));
+        var command = SecurityCommand.NewCreateDecoySecret(RandomNumberGenerator.GetBytes(Security.SecretBytes));
         try
         {
             await cluster.SubmitAsync(CatalogCommand.NewAlterSecurity(command, false), timeout);

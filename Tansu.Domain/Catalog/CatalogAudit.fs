@@ -54,6 +54,15 @@ let private ofUser name (before: ScramUser) (after: ScramUser) =
     |> String.concat ", "
     |> change AuditArea.Security action name
 
+/// Whether a change is about a user's credentials.
+let isOfUser (change: AuditedChange) =
+    List.contains change.Action [ "create user"; "delete user"; "delete password"; "set password" ]
+
+/// Whether a change creates or deletes an Allow ACL.
+let isOfAllowAcl (change: AuditedChange) =
+    (change.Action = "create ACL" || change.Action = "delete ACL")
+    && change.Details.StartsWith("Allow ", System.StringComparison.Ordinal)
+
 /// The clients of a quota, in words.
 let describeEntity (entity: QuotaEntity) =
     let part (KeyValue(entityType: string, name)) =

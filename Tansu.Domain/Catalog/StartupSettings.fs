@@ -1,99 +1,246 @@
 namespace Tansu.Domain
 
 open System
-open System.Security.Cryptography
 open System.Text
 
-/// An entry of `--apply` or `--kafka-config`, as fingerprints that reveal nothing of it.
-[<Struct>]
-type StartupSetting = {
-    /// The fingerprint of the topic, ACL, quota entity, user or config.
-    SettingKey: string
-    /// The fingerprint of its value.
-    SettingValue: string
-}
+/// The result for one entry of `--apply` or `--kafka-config`.
+type StartupDecision = {
+    /// The broker's action.
+    StartupVerdict: StartupVerdict
+    /// The entry's fingerprints.
+    EntryFingerprints: Fingerprint list
+    /// Whether the entry was withheld after another value replaced it. The other value then stays the recorded one.
+    IsOutdated: bool
+} with
 
-/// Lets settings from a broker's start apply once (decision 0083). The audit trail records them, so the record reaches
-/// standbys and backups with the changes themselves.
-[<RequireQualifiedAccess>]
-module StartupSettings =
-    [<Literal>]
-    let private Action = "apply startup settings"
+    /// Whether the broker changes the cluster.
+    member decision.Applies =
+        decision.StartupVerdict.IsApply || decision.StartupVerdict.IsApplyAndWarn
 
-    /// More would take over half of the trail's area.
-    [<Literal>]
-    let MaxRecorded = 9000
+/// Reads the facts for `StartupRule` from the metadata log's state, for the entries of one flag. `first` is the state
+/// that the process read first, perhaps hours before a failover let it write.
+[<Sealed>]
+type StartupSettings(flag: string, first: CatalogState, state: CatalogState) =
+    let trail = Audit.all state.Trail
+    let recorded = Fingerprints.read flag trail
+    let recordedFirst = Fingerprints.read flag (Audit.all first.Trail)
+    let secret = state.Security.DecoySecret
+    let ofSecret = Fingerprints.make "secret" "" (Convert.ToHexString secret)
 
-    [<Literal>]
-    let private PerRecord = 18
+    let valuesOf (one: Fingerprint) =
+        defaultArg (recorded.TryFind one.SettingKey) [] |> List.filter ((<>) "")
 
-    let private digest length (parts: string list) =
-        let hash = SHA256.HashData(Encoding.UTF8.GetBytes(String.Join('\000', parts)))
-        Buffers.Text.Base64Url.EncodeToString(ReadOnlySpan hash).Substring(0, length)
+    let lastIn (values: Map<string, string list>) (one: Fingerprint) =
+        values.TryFind one.SettingKey |> Option.map List.last
 
-    /// Makes the fingerprints. The value must be no secret.
-    let setting (kind: string) (name: string) (value: string) = {
-        SettingKey = digest 8 [ kind; name ]
-        SettingValue = digest 5 [ kind; name; value ]
-    }
+    let isSeen one =
+        List.contains one.SettingValue (valuesOf one)
 
-    /// The fingerprints of a declared topic.
-    let ofTopic (topic: TopicSpec) =
-        let configs = CatalogAudit.differences Map.empty topic.SpecConfigs
-        setting "topic" topic.SpecName (String.Join(' ', topic.SpecPartitions, topic.SpecReplicas, configs))
+    let isLast one =
+        lastIn recorded one = Some one.SettingValue
 
-    /// The fingerprints of a declared ACL.
-    let ofAcl (acl: Acl) =
-        let change = CatalogAudit.ofAcl "acl" acl.Resource acl.Entry
-        setting change.Subject change.Details ""
+    let isRecordedSinceFirst one =
+        lastIn recorded one <> lastIn recordedFirst one
 
-    /// The fingerprints of a declared quota entity.
-    let ofQuota (quota: QuotaSpec) =
-        let limits =
-            quota.SpecLimits |> Seq.map (fun limit -> limit.Key + string limit.Value)
+    let isReplaced one =
+        isSeen one && List.last (valuesOf one) <> one.SettingValue
 
-        setting "quota" (CatalogAudit.describeEntity quota.SpecEntity) (String.concat "," limits)
-
-    /// The recorded values of a flag's settings. An empty value says that the setting has left the flag.
-    let private applied (flag: string) (state: CatalogState) =
-        Map [
-            for record in Audit.all state.Trail do
-                if record.Change.Action = Action && record.Change.Subject = flag then
-                    for word in record.Change.Details.Split ' ' -> word.Substring(0, 8), word.Substring 8
+    /// The keys of the Allow ACLs that the trail mentions. If the cluster lacks such an ACL, it was revoked.
+    let grantedAcls =
+        set [
+            for { Change = change } in trail do
+                if CatalogAudit.isOfAllowAcl change then
+                    (Fingerprints.ofAclChange change).SettingKey
         ]
 
-    /// Returns the test for new or changed settings. `first` is the state that the process read first, perhaps hours
-    /// before a failover let it write. Another broker's settings since then are newer than its own.
-    let isNew (flag: string) (first: CatalogState) (state: CatalogState) =
-        let before, now = applied flag first, applied flag state
+    /// For each change of a user, the oldest first: whether a starting broker made it.
+    let userChanges =
+        trail
+        |> Seq.filter (_.Change >> CatalogAudit.isOfUser)
+        |> Seq.groupBy _.Change.Subject
+        |> Seq.map (fun (name, records) -> name, [ for record in records -> Audit.isBroker record.Actor ])
+        |> Map
 
-        Func<StartupSetting, bool>(fun one ->
-            let value = now.TryFind one.SettingKey
-            value <> Some one.SettingValue && value = before.TryFind one.SettingKey)
+    /// Whether the trail may have dropped the record of a command.
+    let isTrailFull =
+        state.Trail.TryFind AuditArea.Security
+        |> Option.exists (fun records -> records.Count >= Audit.MostOfArea)
 
-    /// Lists a flag's applied settings without their values. Recording such a setting makes it new if it comes back.
-    let known (flag: string) (state: CatalogState) = [|
-        for KeyValue(key, value) in applied flag state do
-            if value <> "" then
-                { SettingKey = key; SettingValue = "" }
-    |]
+    let hasAcl (acl: Acl) (catalog: CatalogState) =
+        (Security.entriesOf acl.Resource catalog.Security).Contains acl.Entry
 
-    /// The commands that record settings of a flag as applied.
-    let record (actor: Actor) (flag: string) (settings: seq<StartupSetting>) : CatalogCommand[] =
-        let changeOf (some: StartupSetting[]) : AuditedChange = {
-            Area = AuditArea.Security
-            Action = Action
-            Subject = flag
-            Details =
-                some
-                |> Array.map (fun one -> one.SettingKey + one.SettingValue)
-                |> String.concat " "
+    let factsOf (one: Fingerprint) (has: CatalogState -> bool) : StartupFacts = {
+        Novelty =
+            if isLast one then Novelty.Unchanged
+            elif isSeen one then Novelty.Returned
+            else Novelty.Unseen
+        IsPresent = has state
+        IsRisky = false
+        IsRevoked = false
+        IsOvertaken = has first
+        ReplacesCommand = false
+    }
+
+    let decide fingerprints (facts: StartupFacts) =
+        let isOvertaken = facts.IsOvertaken || List.exists isRecordedSinceFirst fingerprints
+        let verdict = StartupRule.decide { facts with IsOvertaken = isOvertaken }
+
+        {
+            StartupVerdict = verdict
+            EntryFingerprints = fingerprints
+            IsOutdated = verdict.IsWithhold && List.exists isReplaced fingerprints
         }
 
-        [|
-            for changes in
-                settings
-                |> Seq.chunkBySize PerRecord
-                |> Seq.map changeOf
-                |> Seq.chunkBySize Audit.MostOfCommand -> RecordChanges(actor, changes, Int64.MaxValue)
-        |]
+    /// Whether another entity has a lower limit for some of the same clients, which this quota might override.
+    let mayRaise (quota: QuotaSpec) =
+        let overlaps (other: QuotaEntity) part =
+            match ClientQuota.nameOf quota.SpecEntity part, ClientQuota.nameOf other part with
+            | ValueSome(OneName own), ValueSome(OneName name) -> own = name
+            | ValueSome DefaultName, ValueSome(OneName _) -> part = ClientQuota.ClientId
+            | _ -> true
+
+        state.Security.Quotas
+        |> Map.exists (fun other limits ->
+            List.forall (overlaps other) [ ClientQuota.User; ClientQuota.ClientId; ClientQuota.Ip ]
+            && ClientQuota.named limits
+               |> Array.exists (fun limit -> quota.SpecLimits.TryFind limit.Key > Some limit.Value))
+
+    /// Whether a copy has lost the salt of a user's earlier fingerprints, and has seen at most two passwords since.
+    /// Either could then be the outdated one, and withholding the other could keep a leaked password in force for good.
+    let isOrderLost (lasting: Fingerprint) (local: Fingerprint) =
+        let firstRecordOf (text: string) =
+            trail |> Array.tryFindIndex _.Change.Details.Contains(text)
+
+        let isAcrossCopy secretValue =
+            let copiedAt = firstRecordOf (ofSecret.SettingKey + secretValue)
+
+            firstRecordOf local.SettingKey < copiedAt
+            && copiedAt <= firstRecordOf lasting.SettingKey
+
+        (List.distinct (valuesOf lasting)).Length <= 2
+        && valuesOf ofSecret |> List.pairwise |> List.exists (snd >> isAcrossCopy)
+
+    let isSetByStart (byBroker: bool list) =
+        List.tryLast byBroker = Some true && not isTrailFull
+
+    /// The `lasting` fingerprint is valid in every copy. Version 0.5.0 knows only the `local` one, which is not.
+    let passwordNovelty (byBroker: bool list) (lasting: Fingerprint) (local: Fingerprint) =
+        let isFromSettings = isSetByStart byBroker
+
+        let isNewest one =
+            List.tryLast (List.distinct (valuesOf one)) = Some one.SettingValue
+
+        let isComparable =
+            match valuesOf lasting, valuesOf local with
+            | [], [] -> not (List.contains true byBroker)
+            | [], _ -> List.distinct (valuesOf ofSecret) = [ ofSecret.SettingValue ]
+            | _ -> true
+
+        // Version 0.5.0 has recorded the newest password without applying it, or has reverted it with an outdated file.
+        let isLostByRelease =
+            isFromSettings
+            && isNewest local
+            && (not (isSeen lasting) || (isNewest lasting && isReplaced local))
+
+        if isLostByRelease then
+            Novelty.Unseen
+        elif isReplaced lasting || isReplaced local then
+            Novelty.Returned
+        elif isSeen lasting || isSeen local then
+            Novelty.Unchanged
+        // Without a usable fingerprint, the stored password shows the last start's value, unless a command changed it.
+        elif isComparable || isFromSettings then
+            Novelty.Unseen
+        else
+            Novelty.Unchanged
+
+    let absentKeys (decisions: seq<StartupDecision>) =
+        set recorded.Keys
+        - set (decisions |> Seq.collect _.EntryFingerprints |> Seq.map _.SettingKey)
+
+    /// Decides on a topic.
+    member _.OfTopic(topic: TopicSpec) =
+        let one = Fingerprints.ofTopic topic
+        decide [ one ] (factsOf one _.TopicsByName.ContainsKey(topic.SpecName))
+
+    /// Decides on an ACL.
+    member _.OfAcl(acl: Acl) =
+        let one = Fingerprints.ofAcl acl
+
+        decide [ one ] {
+            factsOf one (hasAcl acl) with
+                IsRisky = acl.Entry.Permission = PermissionType.Allow
+                IsRevoked = grantedAcls.Contains one.SettingKey
+        }
+
+    /// Decides on the quotas of an entity.
+    member _.OfQuota(quota: QuotaSpec) =
+        let one = Fingerprints.ofQuota quota
+        let facts = factsOf one _.Security.Quotas.ContainsKey(quota.SpecEntity)
+        decide [ one ] { facts with IsRisky = facts.Novelty.IsReturned && mayRaise quota }
+
+    /// Decides on the cluster's default for a topic config.
+    member _.OfDefault(name: string, value: string) =
+        let one = Fingerprints.make "config" name value
+
+        decide [ one ] {
+            factsOf one (fun catalog -> catalog.DefaultConfigs.TryFind name = Some value) with
+                IsRisky = Provisioning.deletesMore name (TopicConfig.effective name state.DefaultConfigs) value
+                IsOvertaken = first.DefaultConfigs.TryFind name <> state.DefaultConfigs.TryFind name
+        }
+
+    /// Decides on a user's password, which `hashWith` hashes with a given salt. The salts are secret, so readers of the
+    /// audit trail cannot test passwords.
+    member _.OfUser(name: string, hasPassword: bool, hashWith: Func<byte[], byte[]>) =
+        let fingerprint kind (salt: byte[]) =
+            hashWith.Invoke(Array.append salt (Encoding.UTF8.GetBytes name))
+            |> Convert.ToHexString
+            |> Fingerprints.make kind name
+
+        // With the salt in the key, values from under a lost salt are never compared.
+        let salt = Security.inheritedSecret state.Security
+        let lasting = fingerprint ("password " + Convert.ToHexString salt) salt
+        let local = fingerprint "user" secret
+        let byBroker = defaultArg (userChanges.TryFind name) []
+        let hasExisted = not byBroker.IsEmpty || recorded.ContainsKey local.SettingKey
+
+        decide (if secret.Length = 0 then [] else [ lasting; local ]) {
+            Novelty = passwordNovelty byBroker lasting local
+            IsPresent = hasPassword
+            IsRisky = not (isSetByStart byBroker && isOrderLost lasting local)
+            IsRevoked = hasExisted && not (state.Security.Users.ContainsKey name)
+            IsOvertaken = Security.user name first.Security <> Security.user name state.Security
+            ReplacesCommand = List.tryLast byBroker = Some false
+        }
+
+    /// The ACLs that have left the flag but still grant access, as after a restore to a time before their deletion.
+    member _.LeftoverAcls(decisions: seq<StartupDecision>) =
+        let absent = absentKeys decisions
+
+        Security.acls state.Security
+        |> Array.filter (fun acl ->
+            not (hasAcl { acl with Entry = { acl.Entry with Permission = PermissionType.Deny } } state)
+            && Set.contains (Fingerprints.ofAcl acl).SettingKey absent)
+
+    /// The commands that record all entries of a start, and the removal of the others.
+    member _.Record(actor: Actor, decisions: seq<StartupDecision>, hasUsers: bool) =
+        // Version 0.5.0 would grant access again after a recorded removal.
+        let neverRemoved =
+            grantedAcls.Add ofSecret.SettingKey
+            + set [
+                for name in userChanges.Keys -> (Fingerprints.make "user" name "").SettingKey
+            ]
+
+        [
+            if hasUsers then
+                ofSecret
+            yield!
+                decisions
+                |> Seq.filter (fun decision -> not decision.IsOutdated)
+                |> Seq.collect _.EntryFingerprints
+                |> Seq.truncate Fingerprints.MaxRecorded
+            for key in absentKeys decisions - neverRemoved do
+                { SettingKey = key; SettingValue = "" }
+        ]
+        |> List.filter (fun one -> not (isLast one || isRecordedSinceFirst one))
+        |> Fingerprints.record actor flag

@@ -273,6 +273,15 @@ let securityOfCopy (latest: SecurityState) (past: SecurityState) =
                     chosen.IsClosed
     }
 
+/// Gives a copy its secret. Half comes from the source, so that password fingerprints stay valid. The other half comes
+/// from a new random secret, so that neither cluster can sign logins for the other.
+let withSecretOfCopy (random: byte[]) (source: CatalogState) (copy: CatalogState) =
+    match Security.inheritedSecret source.Security with
+    | [||] -> copy
+    | inherited ->
+        let secret = Array.append inherited random[inherited.Length ..]
+        { copy with Security = { copy.Security with DecoySecret = secret } }
+
 /// The catalog of a copy, from those of the moment and of now, and from the copy's shards. The record has the time of
 /// the copy. A fork has no tables: they belong to its parent.
 let catalogOfCopy
@@ -298,6 +307,12 @@ let catalogOfCopy
                 IsRollback = false
                 EndsAtStart = Rollback.endsByTopic past shards
             }
+
+        // The current users and ACLs come with their records, or a start would bring back the revoked ones.
+        if isSecuredSince latest.Security past.Security then
+            for later in Array.except (Audit.all past.Trail) (Audit.all latest.Trail) do
+                if CatalogAudit.isOfUser later.Change || CatalogAudit.isOfAllowAcl later.Change then
+                    ChangeRecorded later
 
         ChangeRecorded record
     ]

@@ -65,6 +65,14 @@ module Audit =
     [<Literal>]
     let private MaxTextLength = 260
 
+    /// The start of the principal of a broker that makes changes because of its own settings.
+    [<Literal>]
+    let BrokerPrefix = "Broker:"
+
+    /// Whether the author of a change is a broker rather than a client.
+    let isBroker (actor: Actor) =
+        actor.ActingPrincipal.StartsWith(BrokerPrefix, System.StringComparison.Ordinal)
+
     let private shortened (text: string) =
         if text.Length <= MaxTextLength then
             text

@@ -61,6 +61,14 @@ module Security =
     let isClosed (state: SecurityState) =
         state.IsClosed |> ValueOption.defaultValue (state.DecoySecret.Length > 0)
 
+    /// The length of the cluster's secret.
+    [<Literal>]
+    let SecretBytes = 32
+
+    /// The half of the secret that a cluster shares with its copies. Password fingerprints use it as their salt.
+    let inheritedSecret (state: SecurityState) =
+        Array.truncate (SecretBytes / 2) state.DecoySecret
+
     /// All ACLs.
     let acls (state: SecurityState) : Acl[] = [|
         for KeyValue(pattern, entries) in state.Acls do

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec.Storage;
@@ -211,8 +212,10 @@ public sealed class ClusterCopy : IAsyncDisposable
         var record = Audit.records(NowMs, _request.Actor, [change])[0];
         var shards = Restoration.shardsOfCopy(_moment.Level, _moment.TimeMs, NowMs, states);
         var (latest, past, random) = (_moment.LatestCatalog, _moment.Catalog, Random.Shared.Next());
+        var catalog =
+            Restoration.catalogOfCopy(_moment.Past.Settings, _request.IsFork, record, random, latest, past, shards);
         await target.CommitAsync(
-            Restoration.catalogOfCopy(_moment.Past.Settings, _request.IsFork, record, random, latest, past, shards),
+            Restoration.withSecretOfCopy(RandomNumberGenerator.GetBytes(Security.SecretBytes), latest, catalog),
             shards,
             _moment.Schemas is { } schemas ? (schemas, (await _moment.Past.SchemasAsync(cancellationToken)).Log) : null,
             cancellationToken);

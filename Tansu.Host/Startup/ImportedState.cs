@@ -1,4 +1,3 @@
-using System.Text;
 using Tansu.Broker.Core;
 using Tansu.Broker.Login;
 using Tansu.Broker.Requests;
@@ -25,14 +24,17 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
             await StoreUsersAsync(users);
         }
 
-        await _changes.RecordAsync();
         await CreateTopicsAsync();
+        await _changes.RecordAsync(hasUsers: import.Users is not null);
     }
 
     /// <summary>Like the script of the images that have this setting, warns of a topic that is rejected.</summary>
     private async Task CreateTopicsAsync()
     {
-        var missing = Array.FindAll(import.Topics, topic => broker.Topics.Find(topic.Name) is null);
+        var specs = import.Topics.ToDictionary(
+            static topic => topic.Name,
+            static topic => new TopicSpec(topic.Name, topic.PartitionCount, topic.ReplicationFactor, topic.Configs));
+        var missing = Array.FindAll(import.Topics, topic => _changes.Settings.OfTopic(specs[topic.Name]).Applies);
         if (missing.Length > 0)
         {
             var judged = await _changes.SubmitAsync(CatalogCommand.NewCreateTopics(missing, false));
@@ -41,8 +43,16 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
                 if (reply is TopicReply.TopicRefused { refusal: { IsTopicAlreadyExists: false } refusal })
                 {
                     broker.Log.Warning("Cannot create topic {Topic}: {Reason:l}", topic.Name, Errors.Describe(refusal));
+
+                    // Without a record, the next start tries again.
+                    specs.Remove(topic.Name);
                 }
             }
+        }
+
+        foreach (var (name, spec) in specs)
+        {
+            _changes.Note(_changes.Settings.OfTopic(spec), $"topic {name}", Remedies.Of(spec));
         }
     }
 
@@ -68,11 +78,12 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
     private async Task StoreDefaultsAsync()
     {
         var (stored, wanted) = (broker.Cluster.Catalog.DefaultConfigs, import.TopicDefaults);
+        var decisions = wanted.Keys.ToDictionary(name => name, name => _changes.Settings.OfDefault(name, wanted[name]));
         var deleting = wanted.Keys
             .Where(name => Provisioning.deletesMore(name, TopicConfig.effective(name, stored), wanted[name])).ToList();
 
         // An operator may have raised a stored value, and Kafka's dynamic configs override static ones too.
-        var kept = deleting.FindAll(stored.ContainsKey);
+        var kept = deleting.FindAll(name => stored.ContainsKey(name) || !decisions[name].Applies);
 
         // The new limits under the old policy could delete records that both configurations retain.
         kept = kept.Contains("cleanup.policy") ? deleting : kept;
@@ -85,11 +96,17 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
                 string.Join(' ', kept.Select(name => $"{BrokerNameOf(name)}={wanted[name]}")));
         }
 
-        var changes = _changes.KeepNew(wanted.Keys, name => StartupSettings.setting("config", name, wanted[name]))
-            .Except(kept)
-            .Where(name => stored.TryFind(name)?.Value is var value && value != wanted[name]
-                && value == first.DefaultConfigs.TryFind(name)?.Value)
-            .Select(name => ConfigChange.NewSetConfig(BrokerNameOf(name), wanted[name])).ToList();
+        kept.ForEach(name => _changes.Note(decisions[name]));
+        var changes = new List<ConfigChange>();
+        foreach (var name in wanted.Keys.Except(kept))
+        {
+            var commands = (CommandToSet(name, wanted[name]), CommandToSet(name, stored.TryFind(name)?.Value));
+            if (_changes.Note(decisions[name], BrokerNameOf(name), commands))
+            {
+                changes.Add(ConfigChange.NewSetConfig(BrokerNameOf(name), wanted[name]));
+            }
+        }
+
         if (changes.Count > 0)
         {
             await _changes.SubmitAsync(
@@ -97,32 +114,29 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
         }
     }
 
-    /// <summary>The cluster's secret keeps readers of the audit trail from testing passwords.</summary>
-    private StartupSetting SettingOf(KeyValuePair<string, string> user)
-    {
-        byte[] salt = [.. broker.Cluster.Catalog.Security.DecoySecret, .. Encoding.UTF8.GetBytes(user.Key)];
-        var salted = ScramMechanism.Sha256.SaltPassword(user.Value, salt, ScramUserModule.LeastIterations);
-        return StartupSettings.setting("user", user.Key, Convert.ToHexString(salted));
-    }
+    private static string CommandToSet(string config, string? value) =>
+        "tansu config set --broker default " + Remedies.Quote($"{BrokerNameOf(config)}={value}");
 
     private async Task StoreUsersAsync(Dictionary<string, string> users)
     {
-        var (stored, security) = (broker.Logins.Users, broker.Cluster.Catalog.Security);
-        var fresh = _changes.KeepNew(users, SettingOf);
+        var stored = broker.Logins.Users;
+        var commands = new List<SecurityCommand>();
+        foreach (var (name, password) in users)
+        {
+            var differing = ScramMechanism.All
+                .Where(mechanism => stored.Find(name, mechanism)?.Match(mechanism, password) != true).ToList();
+            var decision = _changes.Settings.OfUser(
+                name,
+                hasPassword: differing.Count == 0,
+                salt => ScramMechanism.Sha256.SaltPassword(password, salt, ScramUserModule.LeastIterations));
+            var remedy = $"tansu user create {Remedies.Quote(name)}";
+            if (_changes.Note(decision, $"the password of user {name}", (remedy, remedy)))
+            {
+                commands.AddRange(differing.Select(mechanism => SecurityCommand.NewAlterCredential(
+                    name, mechanism.Variant, ScramKeys.Of(mechanism, password).Credential)));
+            }
+        }
 
-        // A restored cluster has a new secret. Its fingerprints then differ, although no password has changed.
-        var secret = StartupSettings.setting("secret", "", Convert.ToHexString(security.DecoySecret));
-        var isRestored = _changes.KeepNew([secret], static one => one).Length > 0 && _changes.IsKnown(secret);
-        SecurityCommand[] commands =
-        [
-            .. from user in fresh
-               where !(isRestored && _changes.IsKnown(SettingOf(user)))
-               where Security.user(user.Key, first.Security).Equals(Security.user(user.Key, security))
-               from mechanism in ScramMechanism.All
-               where stored.Find(user.Key, mechanism)?.Match(mechanism, user.Value) != true
-               select SecurityCommand.NewAlterCredential(
-                   user.Key, mechanism.Variant, ScramKeys.Of(mechanism, user.Value).Credential),
-        ];
         await _changes.SubmitAsync(commands);
         var admin = broker.Settings.Get(BrokerFlags.AdminUser);
         var others = stored.All.Count(user => user.Name != admin && !users.ContainsKey(user.Name));

@@ -2,38 +2,69 @@ using Tansu.Adapters.Stores;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Domain;
+using Tansu.Tool.Admin;
 
 namespace Tansu.Host.Startup;
 
 /// <summary>Submits the changes that a broker makes before it serves clients. A failure stops the start.</summary>
 /// <param name="broker">The broker, which is the author in the audit trail.</param>
 /// <param name="flag">The flag that asks for the changes.</param>
-/// <param name="first">See <see cref="StartupSettings.isNew"/>.</param>
+/// <param name="first">See <see cref="StartupSettings"/>.</param>
 internal sealed class StartupChanges(BrokerCore broker, string flag, CatalogState first)
 {
+    private const int MaxWarnings = 50;
+
     private static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(500);
 
-    private readonly Func<StartupSetting, bool> _isNew = StartupSettings.isNew(flag, first, broker.Cluster.Catalog);
-    private readonly HashSet<StartupSetting> _known = [.. StartupSettings.known(flag, first)];
-    private readonly List<StartupSetting> _given = [];
+    private readonly List<StartupDecision> _decisions = [];
+    private readonly List<string> _differences = [];
 
-    /// <summary>Whether a setting has been applied before, with any value.</summary>
-    public bool IsKnown(StartupSetting setting) => _known.Contains(new(setting.SettingKey, ""));
+    /// <summary>Decides on entries by the state before this flag's changes.</summary>
+    public StartupSettings Settings { get; } = new(flag, first, broker.Cluster.Catalog);
 
-    /// <summary>Returns the items that are new or changed, and notes all for <see cref="RecordAsync"/>.</summary>
-    public T[] KeepNew<T>(IEnumerable<T> items, Func<T, StartupSetting> settingOf)
+    /// <summary>Notes an entry for <see cref="RecordAsync"/>. The caller reports any difference.</summary>
+    public void Note(StartupDecision decision) => _decisions.Add(decision);
+
+    /// <summary>Notes an entry and any difference for <see cref="RecordAsync"/>. Returns whether it applies.</summary>
+    public bool Note(StartupDecision decision, string entry, (string Apply, string Revert) commands)
     {
-        var all = items.Select(item => (Item: item, Setting: settingOf(item))).ToList();
-        _given.AddRange(all.Select(static one => one.Setting));
-        return [.. all.Where(one => _isNew(one.Setting)).Select(static one => one.Item)];
+        Note(decision);
+        if (decision.StartupVerdict.IsWithhold)
+        {
+            _differences.Add(
+                $"Not applying {entry} from {flag}, because it was deleted or replaced in the cluster. "
+                + $"Update this broker's settings, or apply it with `{commands.Apply}`");
+        }
+        else if (decision.StartupVerdict.IsApplyAndWarn)
+        {
+            _differences.Add(
+                $"Applying {entry} from {flag} has overridden an earlier change in the cluster. "
+                + $"If this broker's settings are outdated, update them and run `{commands.Revert}`");
+        }
+
+        return decision.Applies;
     }
 
-    /// <summary>Records the new and the removed settings, after all changes have succeeded.</summary>
-    public Task RecordAsync()
+    /// <summary>Records the entries and logs the differences, after all changes have succeeded.</summary>
+    public Task RecordAsync(bool hasUsers = false)
     {
-        var removed = _known.ExceptBy(_given.Select(static one => one.SettingKey), static one => one.SettingKey);
-        var changed = _given.Take(StartupSettings.MaxRecorded).Concat(removed).Where(_isNew);
-        return SideBySide.RunAsync(StartupSettings.record(broker.Auditor.Itself, flag, changed), one => SubmitAsync(one));
+        _differences.AddRange(Settings.LeftoverAcls(_decisions).Select(acl =>
+            $"The ACL \"{AclCommands.Describe(acl)}\" is no longer in {flag}, but still grants access. "
+            + $"To revoke it, run `{Remedies.Of(acl).Revert}`"));
+        foreach (var difference in _differences.Take(MaxWarnings))
+        {
+            broker.Log.Warning("{Difference:l}", difference);
+        }
+
+        if (_differences.Count > MaxWarnings)
+        {
+            broker.Log.Warning(
+                "{Count} more differences between {Flag:l} and the cluster are not shown",
+                _differences.Count - MaxWarnings, flag);
+        }
+
+        var commands = Settings.Record(broker.Auditor.Itself, _decisions, hasUsers);
+        return SideBySide.RunAsync(commands, one => SubmitAsync(one));
     }
 
     /// <summary>Submits a command and returns its reply.</summary>

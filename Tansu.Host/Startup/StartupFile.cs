@@ -4,6 +4,7 @@ using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Tool.Admin;
 using Tansu.Tool.Applying;
 
 namespace Tansu.Host.Startup;
@@ -19,15 +20,14 @@ internal sealed class StartupFile(ClusterFile file)
     {
         file.Warnings.ForEach(warning => broker.Log.Warning("{Warning:l}", warning));
         var (changes, spec) = (new StartupChanges(broker, BrokerFlags.Apply.Name, first), file.Spec);
-        var fresh = new ClusterSpec(
-            aclSpecs: changes.KeepNew(spec.AclSpecs, StartupSettings.ofAcl),
-            quotaSpecs: changes.KeepNew(spec.QuotaSpecs, StartupSettings.ofQuota),
-            topicSpecs: changes.KeepNew(spec.TopicSpecs, StartupSettings.ofTopic));
-
-        // An entry that has existed since this process read the file was deleted on purpose.
-        var actual = Provisioning.ofCatalog(broker.Cluster.Catalog);
-        var missing = Provisioning.plan(actual, Provisioning.plan(Provisioning.ofCatalog(first), fresh).Missing).Missing;
-        var plan = Provisioning.plan(actual, spec);
+        var missing = new ClusterSpec(
+            aclSpecs: Array.FindAll(spec.AclSpecs, acl => changes.Note(
+                changes.Settings.OfAcl(acl), $"the ACL \"{AclCommands.Describe(acl)}\"", Remedies.Of(acl))),
+            quotaSpecs: Array.FindAll(spec.QuotaSpecs, quota =>
+                changes.Note(changes.Settings.OfQuota(quota), "a quota", Remedies.Of(quota))),
+            topicSpecs: Array.FindAll(spec.TopicSpecs, topic =>
+                changes.Note(changes.Settings.OfTopic(topic), $"topic {topic.SpecName}", Remedies.Of(topic))));
+        var plan = Provisioning.plan(Provisioning.ofCatalog(broker.Cluster.Catalog), spec);
         var acls = Provisioning.aclCommands(missing.AclSpecs);
         if (acls.Length > 0 && broker.Authorizer is AclAuthorizer authorizer && authorizer.WouldLockOut(acls))
         {

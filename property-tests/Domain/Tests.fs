@@ -21,6 +21,7 @@ let tests =
         Rooms.tests
         Writers.tests
         LifeCycles.tests
+        StartupSequences.tests
         Laws.tests
         Compacting.tests
         ReplicaAssignments.tests

@@ -297,7 +297,8 @@ let private copying = [
         Expect.equal (listed backup.Store.Blobs "data/").Length ofLedger "no records are left")
 
     withOrders false "a fork of a backup outlasts its renewal, and no copy has its source's secret" (fun world broker ->
-        broker.Submit(AlterSecurity(CreateDecoySecret [| 1uy |], false)) |> ignore
+        let secret = Array.init Security.SecretBytes byte
+        broker.Submit(AlterSecurity(CreateDecoySecret secret, false)) |> ignore
         world.Copy("source", "backup", None, false) |> ignore
         world.Copy("backup", "fork", None, true) |> ignore
         world.Clock.Pass 1L
@@ -306,7 +307,9 @@ let private copying = [
         world.Copy("source", "backup", None, false) |> ignore
         use fork = new Broker(world, "fork")
         Expect.equal (count fork "orders") 12 "the records"
-        Expect.isEmpty fork.Cluster.Catalog.Security.DecoySecret "the secret"
+        let inherited, own = Array.splitAt 16 fork.Cluster.Catalog.Security.DecoySecret
+        Expect.equal (inherited, own.Length) (Array.take 16 secret, 16) "the salt of password fingerprints"
+        Expect.notEqual own (Array.skip 16 secret) "the rest of the secret"
         Expect.isTrue (Security.isClosed fork.Cluster.Catalog.Security) "the copy stays closed")
 
     withOrders false "a copy fails if its source erases, or a backup is renewed, meanwhile" (fun world broker ->

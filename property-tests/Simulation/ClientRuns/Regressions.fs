@@ -34,7 +34,7 @@ type Regression =
     | OffsetsPinned
     /// The store's clock forgets the foremost server as soon as another one responds.
     | ClockFollowsEveryServer
-    /// Brokers do not record the settings that they have applied at their start.
+    /// Brokers record neither the settings that they have applied at their start, nor their revocation.
     | StartupUnrecorded
 
 [<RequireQualifiedAccess>]
@@ -70,9 +70,10 @@ module internal Regressions =
         let decide state command context =
             let decision = inner.Decide(state, command, context)
 
-            match command with
-            | Audited(_, RecordChanges _) -> { decision with Events = [||] }
-            | _ -> decision
+            let events =
+                decision.Events |> Array.filter (fun event -> not event.IsChangeRecorded)
+
+            { decision with Events = events }
 
         Bent(inner, Decide = decide)
 

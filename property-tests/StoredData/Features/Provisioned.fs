@@ -82,8 +82,8 @@ let private expectFingerprints (real: RealBroker) =
 
         Expect.equal
             (List.sort counts)
-            [ "--apply", 2; "--apply", 4; "--kafka-config", 4 ]
-            "the archive has four fingerprints of each flag, and this start records only the exchanged topics"
+            [ "--apply", 2; "--apply", 4; "--kafka-config", 2; "--kafka-config", 4 ]
+            "the archive has four fingerprints of each flag; this start adds two of topics, and one of each password"
     }
 
 let private expectBackup (real: RealBroker) (home: Home) : Task =

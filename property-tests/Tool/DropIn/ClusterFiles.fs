@@ -201,8 +201,15 @@ let private commands = [
         second.Terminate() |> ignore
         use third = startWith "topics: [added]"
         third.Terminate() |> ignore
-        use fourth = startWith "topics: [gone, added]"
-        (tool fourth 0 "topic list").Output |> has [ "gone" ]
+        use fourth = startWith (reader + "topics: [gone, added]")
+        let returned = specOf (tool fourth 0 "export").Output
+        Expect.equal (returned.AclSpecs, returned.TopicSpecs.Length) ([||], 2) "only the topic returns"
+
+        for logged in Regex.Matches(fourth.Log, "`tansu ((acl|topic) .*)`") do
+            tool fourth 0 (logged.Groups[1].Value.Replace("'", "")) |> ignore
+
+        let resolved = specOf (tool fourth 0 "export").Output
+        Expect.equal (resolved.AclSpecs, resolved.TopicSpecs.Length) ((specOf reader).AclSpecs, 1) "the logged commands"
 
     testCase "a file that the cluster rejects changes nothing, also at startup"
     <| fun () ->

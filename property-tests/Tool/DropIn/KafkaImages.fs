@@ -158,6 +158,31 @@ let tests =
 
                 again.Terminate() |> ignore
 
+        testCase "Apache, SASL: a restored cluster accepts a newer password, and no older one"
+        <| fun () ->
+            use scratch = new Scratch()
+
+            let start (store: string) (password: string) (expected: string) =
+                let settings =
+                    sasl scratch $"user_alice=\"{password}\""
+                    |> List.filter (fst >> (<>) "CLUSTER_ID")
+
+                use broker =
+                    startWith scratch (("STORAGE_ENGINE", $"file://{scratch.Path}/{store}") :: settings)
+
+                toolWith (login broker "sasl+tcp" "alice" expected) 0 "topic list" |> ignore
+                Expect.equal (broker.Log.Contains "`tansu user create alice`") (password <> expected) broker.Log
+                broker.Terminate() |> ignore
+
+            start "source" "a-secret" "a-secret"
+
+            let copied =
+                (run scratch.Path [] [ "restore"; "./source"; "./copy"; "--execute" ]).Result
+
+            Expect.equal copied.exitCode 0 copied.error
+            start "copy" "b-secret" "b-secret"
+            start "copy" "a-secret" "b-secret"
+
         testCase "Apache, SSL: PKCS #12 stores, and clients need a certificate"
         <| fun () ->
             use scratch = new Scratch()

@@ -1,0 +1,184 @@
+/// Checks every short sequence of starts, commands and copies against the promises of decision 0083.
+module Tansu.PropertyTests.Domain.StartupSequences
+
+open Expecto
+open Tansu.Domain
+open Tansu.PropertyTests
+open Tansu.PropertyTests.Domain.StartupGiven
+
+/// Any start can have any value, which covers every edit of a file, and every mix of old and new files.
+type private Step =
+    | StartWith of value: int
+    | SetByCommand of value: int
+    | RestoreFrom of stepsAgo: int
+    | ForkNow
+    | PromoteNow
+
+/// The cluster, and the operator's view of its past. The view has no fingerprints, and a copy does not change it.
+type private Story = {
+    Stored: CatalogState
+    /// The values of the starts, the newest first, except those that were rejected as outdated.
+    Files: int list
+    HasExisted: bool
+}
+
+let private expectedOf (setting: Setting) (story: Story) value =
+    let present = setting.ValueIn story.Stored
+    let isRevoked = setting.Grants && story.HasExisted && present = 0
+    let isUnchanged = List.tryHead story.Files = Some value
+    let isDangerousReturn = List.contains value story.Files && setting.Endangers value
+
+    if
+        value = 0
+        || (present > 0 && not setting.Alters)
+        || isRevoked
+        || isUnchanged
+        || isDangerousReturn
+    then
+        present
+    else
+        value
+
+let private checkStart (setting: Setting) (require: bool -> string -> unit) (story: Story) value =
+    let verdict, state = startAfter story.Stored setting value story.Stored
+    let before, after = setting.ValueIn story.Stored, setting.ValueIn state
+    let differs = value > 0 && after <> value && (setting.Alters || after = 0)
+    let isSeen = List.contains value story.Files
+    require (after = expectedOf setting story value) "the value is wrong"
+    require (differs = (verdict = Some StartupVerdict.Withhold)) "a difference and its warning do not match"
+    require (after = before || not isSeen || verdict = Some StartupVerdict.ApplyAndWarn) "a return is not logged"
+    let isOutdated = differs && isSeen && List.find ((<>) 0) story.Files <> value
+    { story with Stored = state; Files = (if isOutdated then story.Files else value :: story.Files) }
+
+let rec private explore (setting: Setting) depth (steps: Step list) (stories: Story list) =
+    let story = stories.Head
+
+    let next = [
+        yield! List.map StartWith setting.Choices
+
+        // Only a start is checked, so each sequence ends with one.
+        if depth > 1 then
+            yield!
+                setting.Choices
+                |> List.except [ setting.ValueIn story.Stored ]
+                |> List.map SetByCommand
+
+            yield! List.init steps.Length RestoreFrom
+            yield! [ ForkNow; PromoteNow ]
+    ]
+
+    for step in next do
+        let require holds (problem: string) =
+            if not holds then
+                failtest $"{problem} after %A{List.rev (step :: steps)}"
+
+        let after =
+            match step with
+            | StartWith value -> checkStart setting require story value
+            | SetByCommand value -> { story with Stored = command setting value story.Stored }
+            | RestoreFrom ago -> { stories[ago] with Stored = copy false stories[ago].Stored stories[ago].Stored }
+            | ForkNow -> { story with Stored = copy true story.Stored story.Stored }
+            | PromoteNow -> { story with Stored = promote story.Stored }
+
+        if depth > 1 then
+            let hasExisted = after.HasExisted || setting.ValueIn after.Stored > 0
+            explore setting (depth - 1) (step :: steps) ({ after with HasExisted = hasExisted } :: stories)
+
+let private prepared (setting: Setting) =
+    secure unsecured |> submit operator setting.Prepare
+
+let private sequences (depth: int) =
+    testList $"all sequences of {depth} steps" [
+        for setting in all do
+            testCase setting.Title
+            <| fun () -> explore setting depth [] [ { Stored = prepared setting; Files = []; HasExisted = false } ]
+    ]
+
+let private flood state =
+    let other = aclOf "other" PermissionType.Deny
+
+    let add, remove =
+        AddAcls(other.Resource, [| other.Entry |]), RemoveAcls(other.Resource, [| other.Entry |])
+
+    submit
+        operator
+        (Seq.collect security (List.concat (List.replicate (Audit.MostOfArea / 2 + 9) [ add; remove ])))
+        state
+
+let private passwords =
+    let start, command = start password, command password
+    let restore state = copy false state state
+    let rollout = releasedStart 1 >> releasedCopy >> start 2 >> start 1 >> start 2
+
+    testList "passwords" [
+        for name, story, expected in
+            [
+                "a rotation after a backup of 0.5.0 applies", releasedStart 1 >> releasedCopy >> start 2, 2
+                "a command in a backup of 0.5.0 stays", releasedStart 1 >> command 3 >> releasedCopy >> start 1, 3
+                "a deletion in a backup of 0.5.0 stays", releasedStart 1 >> command 0 >> releasedCopy >> start 1, 0
+                "a command stays if 0.5.0 makes the copy", start 1 >> command 3 >> releasedCopy >> start 1 >> start 1, 3
+                "the next edit then applies", start 1 >> command 3 >> releasedCopy >> start 1 >> start 2, 2
+                "a rotation that 0.5.0 skipped applies",
+                releasedStart 1 >> releasedCopy >> releasedRecord 2 >> start 2,
+                2
+                "a rotation that 0.5.0 reverted applies", releasedStart 1 >> start 2 >> releasedStart 1 >> start 2, 2
+                "a rollout after a backup of 0.5.0 ends with its last file", rollout, 2
+                "a third password restores the order", rollout >> start 3 >> start 2, 3
+                "a copy after an upgrade keeps the order",
+                releasedStart 1 >> start 1 >> restore >> start 2 >> start 1,
+                2
+                "a rotation by 0.5.0 stays", start 1 >> releasedStart 2 >> start 1 >> start 1, 2
+                "an upgrade keeps a command", releasedStart 1 >> command 3 >> start 1, 3
+                "an upgrade applies an edit", releasedStart 1 >> command 3 >> start 2, 2
+                "a command stays without a fingerprint", submit broker (password.SetTo 1) >> command 3 >> start 1, 3
+                "a flood of changes brings no password back", start 1 >> start 2 >> flood >> start 1, 2
+                "a flood of changes blocks no rotation", start 1 >> flood >> start 2, 2
+            ] do
+            testCase name
+            <| fun () -> Expect.equal (password.ValueIn(story (prepared password))) expected "the password"
+    ]
+
+let tests =
+    testList "startup settings" [
+        sequences 4
+        Tier.all (sequences 5)
+        passwords
+
+        testCase "a broker that waited for a failover undoes no change since its start"
+        <| fun () ->
+            for setting in all do
+                let steps = [
+                    for value in setting.Choices do
+                        start setting value
+                        command setting value
+                ]
+
+                for (earlier, meanwhile), value in List.allPairs (List.allPairs steps steps) setting.Choices do
+                    let first = earlier (prepared setting)
+                    let state = promote (meanwhile first)
+
+                    if setting.ValueIn state <> setting.ValueIn first then
+                        let _, after = startAfter first setting value state
+                        Expect.equal (setting.ValueIn after) (setting.ValueIn state) setting.Title
+
+        testCase "a copy from before the cluster was secured keeps revocations"
+        <| fun () ->
+            for setting, value in [ allow, 0; password, 0; password, 3 ] do
+                let latest = prepared setting |> start setting 1 |> command setting value
+                Expect.equal (setting.ValueIn(copy false latest unsecured |> start setting 1)) value setting.Title
+
+        testCase "an Allow ACL that leaves the file is reported, and 0.5.0 sees no removal"
+        <| fun () ->
+            let state = prepared allow |> start allow 1
+            let settings = StartupSettings("--flag", state, state)
+            Expect.equal (settings.LeftoverAcls []) [| aclOf "orders" PermissionType.Allow |] "without the entry"
+            Expect.isEmpty (settings.LeftoverAcls [ allow.DecideOn settings state 1 ]) "with the entry"
+            Expect.isEmpty (settings.Record(broker, [], true)) "the records"
+
+        testCase "no password is recorded without a secret salt"
+        <| fun () ->
+            let decision =
+                password.DecideOn (StartupSettings("--flag", unsecured, unsecured)) unsecured 1
+
+            Expect.equal (decision.Applies, decision.EntryFingerprints) (true, []) "the decision"
+    ]
