@@ -76,8 +76,10 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
             {
                 hasWaited = true;
 
-                // The consumer may have read from another broker, which knew more records.
-                reader.IsEndUnknown = !await broker.CatchUpAsync(TimeSpan.Zero, behind);
+                // The consumer may have read from another broker, which knew more records. Or its offset belongs to a
+                // restored topic, which has replaced the one that this broker knows.
+                reader.IsEndUnknown = !await broker.CatchUpAsync(TimeSpan.Zero, behind)
+                    || (reader.ShardsBehind().Count > 0 && !await broker.CatchUpCatalogAsync());
             }
 
             if (!reader.IsReady())

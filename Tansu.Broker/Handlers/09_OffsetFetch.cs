@@ -1,4 +1,5 @@
 using Tansu.Broker.Access;
+using Tansu.Broker.Advice;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -173,6 +174,14 @@ internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess to
         OffsetFetchRequest.OffsetFetchRequestTopics wanted)
     {
         var (topic, error) = topicAccess.FindTopic(context, Operation.Describe, byId, wanted.TopicId, wanted.Name);
+        if (error == ErrorCode.UnknownTopicId
+            && ClientFamilies.Of(context) is ClientFamily.Java or ClientFamily.Streams)
+        {
+            // A restore may have replaced the topic. Without a reconnect, Java retries the old id until it times out,
+            // and may then apply auto.offset.reset.
+            context.EndConnection();
+        }
+
         return new OffsetFetchResponse.OffsetFetchResponseTopics
         {
             Name = wanted.Name,

@@ -41,7 +41,8 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
             async token =>
             {
                 var join = ToJoin(context, request, shard.Replica.NowMs);
-                var reply = await shard.Groups.JoinAsync(request.GroupId, join, broker.Settings.CoordinatorTimeout, token);
+                var reply = await shard.Groups.JoinAsync(
+                    request.GroupId, join, broker.Settings.CoordinatorTimeout, token, context.EndConnection);
                 response = reply switch
                 {
                     GroupReply.JoinAccepted joined => Describe(joined.joined),

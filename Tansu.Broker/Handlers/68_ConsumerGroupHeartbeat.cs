@@ -99,7 +99,8 @@ internal sealed class ConsumerGroupHeartbeatHandler(GroupAccess groupAccess, Sub
             request.MemberId,
             group => ConsumerRules.judge(
                 groupAccess.Settings.Groups, shard.Replica.NowMs, ToHeartbeat(context, request, group, knownEntry), group),
-            groupAccess.Settings.CoordinatorTimeout);
+            groupAccess.Settings.CoordinatorTimeout,
+            context.EndConnection);
         if (reply is GroupReply.GroupRefused refused)
         {
             return Refuse(Errors.Of(refused.refusal), Errors.Describe(refused.refusal));

@@ -67,7 +67,8 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
                 request.MemberId,
                 group => StreamsRules.judge(
                     groupAccess.Settings.Groups, shard.Replica.NowMs, ToHeartbeat(context, request, topology, group, knownEntry), group),
-                groupAccess.Settings.CoordinatorTimeout);
+                groupAccess.Settings.CoordinatorTimeout,
+                context.EndConnection);
             return reply is GroupReply.StreamsAnswered answered
                 ? await AnswerAsync(context, request, answered.streams, shard)
                 : Refuse(((GroupReply.GroupRefused)reply).refusal);

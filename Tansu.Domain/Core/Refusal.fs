@@ -64,6 +64,7 @@ type Refusal =
     /// The group has members.
     | NonEmptyGroup
     /// Another broker has meanwhile accepted a commit of the same member. Only the client knows which of them is newer.
+    /// Also stands for other reasons to retry a group request, since its error is COORDINATOR_LOAD_IN_PROGRESS.
     | CommitOvertaken
     /// The committed metadata is too long.
     | OffsetMetadataTooLarge

@@ -364,13 +364,3 @@ let registryOfCopy (entries: IReadOnlyDictionary<Guid, int64>) (past: RegistrySt
             ]
         Subjects = past.Subjects |> Map.map (fun _ subject -> { subject with ChangedAtEntry = 0L })
 }
-
-/// The commands that remove a group's members, and then undo what they have committed since the restore. A share
-/// consumer has no position of its own.
-let restartMembers (group: Group) (restored: GroupPositions) = [|
-    if not (group.Members.IsEmpty || group.Kind.IsShare) then
-        let leaving: LeavingMember[] = [| for id in group.Members.Keys -> { MemberId = id; InstanceId = null } |]
-
-        AskGroup(restored.PositionsOf, Leave leaving)
-        RestorePositions restored
-|]

@@ -256,7 +256,7 @@ module TopicParts =
         | TopicPart.Transactions -> []
         | TopicPart.CommittedOffsets -> ofGroups facts false
         | TopicPart.ShareProgress -> ofGroups facts true
-        // Members subscribe to names, and get the new id with a heartbeat.
+        // Members subscribe to names, and get the new id with a heartbeat. `GroupPause` discards wrong positions.
         | TopicPart.Assignments -> []
         | TopicPart.Table -> ofTable facts
         | TopicPart.Subjects -> ofSubjects facts

@@ -194,6 +194,7 @@ internal static class ClusterOpener
         }
 
         var catalogLog = new CatalogLog(opened, guard, shards, options.StoreTimeline);
+        shardOpener.CatalogLog = catalogLog;
         RollbackRecovery? recovery = null;
         if (!options.IsReadOnly)
         {

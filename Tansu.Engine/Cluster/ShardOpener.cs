@@ -77,6 +77,9 @@ internal sealed class ShardOpener(
     /// <summary>Knows the objects that forks and restores need. Set it before the first pass.</summary>
     public HoldKeeper? Holds { get; set; }
 
+    /// <summary>The catalog, whose restores pause groups. Set it before the first request.</summary>
+    public CatalogLog? CatalogLog { get; set; }
+
     /// <summary>Opens a shard in memory, for the groups of a broker that cannot write to its store.</summary>
     public Task<ClusterShard> OpenLocalAsync(CancellationToken cancellationToken)
     {
@@ -111,6 +114,7 @@ internal sealed class ShardOpener(
         {
             InitialRebalanceDelay = options.GroupInitialRebalanceDelay,
             IsCopy = () => IsCopy,
+            IsPausedAsync = (group, timeout) => CatalogLog?.IsPausedAsync(group, replica.NowMs, timeout) ?? new(false),
             IsShared = store.Limits.IsShared,
             StoreTimeout = options.StoreTimeout,
             TimeProvider = options.TimeProvider,

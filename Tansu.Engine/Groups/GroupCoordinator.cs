@@ -21,6 +21,10 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 public sealed class GroupCoordinator
 {
     private static readonly TimeSpan PauseWhenFull = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan PausePollInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>Clients time out after 30 s by default.</summary>
+    private static readonly TimeSpan MaxWaitInPause = TimeSpan.FromSeconds(25);
 
     private readonly ShardReplica _replica;
     private readonly GroupCoordinatorOptions _options;
@@ -116,10 +120,16 @@ public sealed class GroupCoordinator
     /// <param name="join">The member's request.</param>
     /// <param name="timeout">The longest time to wait for the store.</param>
     /// <param name="cancellationToken">Cancelled when the member no longer waits.</param>
+    /// <param name="disconnect">Has the client's connection closed after the reply.</param>
     /// <returns><c>JoinRefused</c> or <c>JoinAccepted</c>.</returns>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     /// <exception cref="OperationCanceledException">The member no longer waits, or the broker stops.</exception>
-    public async Task<GroupReply> JoinAsync(string groupId, GroupJoin join, TimeSpan timeout, CancellationToken cancellationToken)
+    public async Task<GroupReply> JoinAsync(
+        string groupId,
+        GroupJoin join,
+        TimeSpan timeout,
+        CancellationToken cancellationToken,
+        Action? disconnect = null)
     {
         var command = GroupCommand.NewJoin(join);
         if (join is { MemberId: "", InstanceId: null, RequiresKnownMemberId: true }
@@ -132,7 +142,7 @@ public sealed class GroupCoordinator
             return withId;
         }
 
-        var reply = await AskAsync(groupId, command, timeout);
+        var reply = await AskUnlessPausedAsync(groupId, command, timeout, disconnect);
         if (reply is not GroupReply.JoinAwaits awaits)
         {
             if (reply is GroupReply.JoinAccepted joined)
@@ -223,9 +233,10 @@ public sealed class GroupCoordinator
     /// <param name="memberId">The member.</param>
     /// <param name="judge">Answers from the group's state, or makes the command. Refusals need the command.</param>
     /// <param name="timeout">The longest time to wait for the store.</param>
+    /// <param name="disconnect">Has the client's connection closed after the reply.</param>
     /// <exception cref="TimeoutException">The outcome was not known in time.</exception>
     public async Task<GroupReply> HeartbeatAsync(
-        string groupId, string memberId, Func<Group, GroupHeartbeat> judge, TimeSpan timeout)
+        string groupId, string memberId, Func<Group, GroupHeartbeat> judge, TimeSpan timeout, Action? disconnect = null)
     {
         await HearAsync(groupId, memberId, timeout);
         var judged = judge(Known(groupId));
@@ -236,7 +247,7 @@ public sealed class GroupCoordinator
 
         var isMember = Known(groupId).Members.ContainsKey(memberId);
         var command = ((GroupHeartbeat.Submits)judged).command;
-        var reply = await AskAsync(groupId, command, timeout);
+        var reply = await AskUnlessPausedAsync(groupId, command, timeout, disconnect);
         Hear(groupId, memberId, isInLog: !isMember);
         return _options.IsCopy() ? RememberedIds.heartbeatReplyInCopy(command, reply) : reply;
     }
@@ -296,6 +307,33 @@ public sealed class GroupCoordinator
         _timer.Skip(time);
         await ActAsync();
         Job.Wake();
+    }
+
+    /// <summary>
+    /// Submits a command that may add a member. If a restore keeps the group empty, waits for its end, and makes the
+    /// client reconnect and retry. Java's consumer refreshes its metadata only for such a reason, and would otherwise
+    /// keep the id and the partitions of the replaced topic.
+    /// </summary>
+    private async Task<GroupReply> AskUnlessPausedAsync(
+        string groupId, GroupCommand command, TimeSpan timeout, Action? disconnect)
+    {
+        if (await _options.IsPausedAsync(Known(groupId), timeout)
+            && _replica.Preview(ShardCommand.NewAskGroup(groupId, command)) is ShardReply.GroupAnswered unpaused
+            && GroupPause.rejection(command, unpaused.reply) is { } rejection)
+        {
+            disconnect?.Invoke();
+            var begun = _options.TimeProvider.GetTimestamp();
+            do
+            {
+                await Task.Delay(PausePollInterval, _options.TimeProvider);
+            }
+            while (!_isStopping
+                && _options.TimeProvider.GetElapsedTime(begun) < MaxWaitInPause
+                && await _options.IsPausedAsync(Known(groupId), timeout));
+            return rejection;
+        }
+
+        return await AskAsync(groupId, command, timeout);
     }
 
     private void Hear(string groupId, string memberId, bool isInLog = false, int holds = 0)

@@ -1,3 +1,5 @@
+using Tansu.Domain;
+
 namespace Tansu.Engine.Groups;
 
 /// <summary>Settings of a group coordinator.</summary>
@@ -16,6 +18,9 @@ public sealed record GroupCoordinatorOptions
 
     /// <summary>Whether the cluster is a restore or a fork, so that members may come from its source.</summary>
     public Func<bool> IsCopy { get; init; } = static () => false;
+
+    /// <summary>Finds out within a timeout whether a restore keeps a group empty (<see cref="GroupPause"/>).</summary>
+    public Func<Group, TimeSpan, ValueTask<bool>> IsPausedAsync { get; init; } = static (_, _) => new(false);
 
     /// <summary>
     /// Additional time before a broker acts on groups without local members. The brokers that have the members act

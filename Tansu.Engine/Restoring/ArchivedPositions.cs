@@ -69,22 +69,8 @@ internal sealed class ArchivedPositions(
     public async Task SubmitAsync(GroupPositions[] portion, CancellationToken token)
     {
         await WaitForMemoryAsync(token);
-        await Task.WhenAll(portion.Select(positions => present.Of(positions.PositionsOf).Replica.SubmitAsync(
-            ShardCommand.NewRestorePositions(positions), Payload.None, options.StoreTimeout)));
-    }
-
-    /// <summary>
-    /// Makes the members of these groups and of the archived ones rejoin, and so fetch the restored offsets. A consumer
-    /// would otherwise keep its position in a replaced topic, find it out of range, and skip to the end.
-    /// </summary>
-    public async Task RestartMembersAsync(IEnumerable<GroupPositions> others, CancellationToken token)
-    {
-        await Task.WhenAll(others.Select(RestartAsync));
-        await ForEachPortionAsync(portion => Task.WhenAll(portion.Select(RestartAsync)), token);
-
-        Task RestartAsync(GroupPositions positions) => Task.WhenAll(
-            from command in Restoration.restartMembers(PresentGroup(positions.PositionsOf), positions)
-            select present.Of(positions.PositionsOf).Replica.SubmitAsync(command, Payload.None, options.StoreTimeout));
+        await Task.WhenAll(portion.Select(async one => await present.Of(one.PositionsOf).Replica.SubmitAsync(
+            ShardCommand.NewRestorePositions(one), Payload.None, options.StoreTimeout)));
     }
 
     /// <summary>Leaves memory for other clients. If archiving frees none, the shards decide what still fits.</summary>

@@ -1,5 +1,4 @@
 using Tansu.Adapters.Stores;
-using Tansu.Adapters.Threads;
 using Tansu.Codec;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
@@ -247,25 +246,19 @@ public sealed class ClusterHistory
             await restore.RunAsync(_store.Blobs, submit, onStep, cancellationToken);
         }
 
-        if (restore.Replaced is not { } replaced)
+        if (restore.PausesGroups)
         {
-            return plan;
+            plan = Warn(plan, (restore.Replaced is null
+                    ? $"Consumers may still hold positions in the deleted topic {name}. "
+                    : $"This replaces the empty topic {name}, which was re-created after the deletion. ")
+                + "Running groups with restored offsets pause, usually for 20 s, and continue at those offsets. All "
+                + "other consumers, including those that use assign(), keep their position and may repeat or skip "
+                + "records. They must be stopped during the restore.");
         }
 
-        plan = Warn(plan, $"This replaces the empty topic {name}, which was re-created after the deletion. Running "
-            + "consumers rejoin their groups, and continue at the restored offsets.");
-        if (submit is null)
+        if (submit is null || restore.Replaced is not { } replaced)
         {
             return plan;
-        }
-
-        var restarting = restore.Archived.RestartMembersAsync(restore.Positions, cancellationToken);
-        await restarting.Settled();
-        if (!restarting.IsCompletedSuccessfully)
-        {
-            plan = Warn(plan, "Some consumers could not be made to rejoin, and may skip records. Stop them, and run "
-                + $"`tansu group reset-offsets GROUP --topic {name} --at {HistoryRules.momentText(plan.MomentMs)} "
-                + "--execute`.");
         }
 
         return await KeepLateRecordsAsync(replaced, submit, onStep, cancellationToken) is { } kept

@@ -103,7 +103,12 @@ internal sealed class TopicRestore
     /// <summary>The re-created topic without records that the new one replaces; null if the name is free.</summary>
     public Topic? Replaced { get; private set; }
 
-    public IEnumerable<GroupPositions> Positions =>
+    /// <summary>Whether consumers may hold wrong positions under the name, as of its last check.</summary>
+    public bool PausesGroups { get; private set; }
+
+    private TopicId Undeleted => _isUndelete ? _source.Id : TopicId.NewTopicId(Guid.Empty);
+
+    private IEnumerable<GroupPositions> Positions =>
         _steps.OfType<ReturnStep.GivePositions>().Select(static step => step.positions);
 
     private RecordOrigin[] Origins => _steps.OfType<ReturnStep.NoteOrigins>().Single().origins;
@@ -161,9 +166,9 @@ internal sealed class TopicRestore
                 await HandTableOverAsync(cancellationToken);
             }
 
-            var undeleted = _isUndelete ? _source.Id : TopicId.NewTopicId(Guid.Empty);
-            var finish = CatalogCommand.NewFinishRestore(Plan.Topic, undeleted, Origins, TableLake ?? "");
-            await ClaimNameAsync(finish, submit);
+            var finish = CatalogCommand.NewFinishRestore(Plan.Topic, Undeleted, Origins, TableLake ?? "");
+            var groups = new PausedGroups(Plan.Topic, _catalog, _present, _options);
+            await ClaimNameAsync(finish, submit, () => groups.PauseAsync(onStep, cancellationToken));
         }
         catch
         {
@@ -216,11 +221,19 @@ internal sealed class TopicRestore
     }
 
     /// <summary>Submits a command that needs the topic's name, which running clients may have taken.</summary>
-    private async Task ClaimNameAsync(CatalogCommand command, Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit)
+    private async Task ClaimNameAsync(
+        CatalogCommand command, Func<CatalogCommand, TimeSpan, Task<CatalogReply>> submit, Func<Task>? pause = null)
     {
         for (var tries = 1; ; tries++)
         {
             Replaced = await FindReplaceableAsync();
+            PausesGroups = GroupPause.isNeeded(_catalog.State, Plan.Topic.Name, Undeleted);
+            if (PausesGroups && pause is not null)
+            {
+                await pause();
+                Replaced = await FindReplaceableAsync();
+            }
+
             var reply = await submit(
                 Replaced is null ? command : CatalogCommand.NewReplacingTopic(Replaced.Id, command),
                 _options.StoreTimeout);

@@ -103,6 +103,18 @@ internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardS
         return true;
     }
 
+    /// <summary>Whether a restore keeps a group empty. Reads the log only if the group's offsets suggest so.</summary>
+    public async ValueTask<bool> IsPausedAsync(Group group, long nowMs, TimeSpan timeout)
+    {
+        if (GroupPause.awaitedTopics(nowMs, State, group).Length == 0)
+        {
+            return false;
+        }
+
+        await CatchUpAsync(timeout);
+        return GroupPause.isPaused(nowMs, State, group);
+    }
+
     /// <summary>Drops topics that have just been deleted from their shards.</summary>
     public Task RemoveAsync(Topic[] topics, TimeSpan timeout) => TopicRemoval.FinishAsync(
         replica, TopicRemoval.ShardsOf(shards.Settings, topics).Select(index => shards[index]), topics, timeout);

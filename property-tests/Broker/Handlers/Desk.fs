@@ -86,6 +86,7 @@ type Desk private (broker: BrokerCore, handlers: ApiTable, stopping: Cancellatio
         ConnectionInfo(1L, "test", "outside", stopping.Token, TimeProvider = broker.TimeProvider)
 
     let budget = RequestBudget(NetworkOptions())
+    let mutable disconnects = 0
 
     /// Connects to a broker that has been started.
     static member Of(broker: BrokerCore) : Desk =
@@ -137,6 +138,9 @@ type Desk private (broker: BrokerCore, handlers: ApiTable, stopping: Cancellatio
     member _.Broker = broker
     member _.Handlers = handlers
 
+    /// Number of replies after which a real connection would have been closed.
+    member _.Disconnects = disconnects
+
     /// Opens another connection to the broker.
     member _.Connect() = Desk(broker, handlers, stopping)
 
@@ -186,6 +190,9 @@ type Desk private (broker: BrokerCore, handlers: ApiTable, stopping: Cancellatio
                 return null
             | reply ->
                 let bytes = [| for segment in reply.Frame -> segment.ToArray() |] |> Array.concat
+
+                if reply.EndsConnection then
+                    disconnects <- disconnects + 1
 
                 reply.Dispose()
                 buffer.Dispose()

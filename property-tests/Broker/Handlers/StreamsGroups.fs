@@ -12,7 +12,7 @@ open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.GroupRig
 open Tansu.PropertyTests.Handlers.GroupRequests
 
-type private Request = StreamsGroupHeartbeatRequest
+type Request = StreamsGroupHeartbeatRequest
 type private Part = StreamsGroupHeartbeatRequest.Subtopology
 
 let private pair key value =
@@ -45,7 +45,7 @@ let private joining (fixedCount: int) = [
     )
 ]
 
-let private rest memberId epoch =
+let rest memberId epoch =
     Request(GroupId = "g", MemberId = memberId, MemberEpoch = epoch)
 
 let private but (change: Request -> unit) (request: Request) =
@@ -58,7 +58,7 @@ let private runningNothing =
         request.StandbyTasks <- [||]
         request.WarmupTasks <- [||])
 
-let private entering memberId (parts: Part list) =
+let entering memberId (parts: StreamsGroupHeartbeatRequest.Subtopology list) =
     rest memberId 0
     |> runningNothing
     |> but (fun request ->

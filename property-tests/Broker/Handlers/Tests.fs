@@ -60,6 +60,7 @@ let tests =
         GroupMarks.tests
         StreamsGroups.tests
         ConsumerGroups.tests
+        GroupPauses.tests
         ShareQueues.tests
         ShareGrowth.tests
         ShareLimits.tests
