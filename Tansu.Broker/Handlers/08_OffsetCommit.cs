@@ -69,6 +69,12 @@ internal sealed class OffsetCommitHandler(
             return null;
         }
 
+        if (shard.Groups.Find(request.GroupId) is { } group
+            && group.Members.TryGetValue(request.MemberId, out var member))
+        {
+            context.Connection.CommitterId = member.MemberId;
+        }
+
         var begun = context.Connection.TimeProvider.GetTimestamp();
         var generation = request.GenerationIdOrMemberEpoch;
         var offsets = retries.Arrive(request.GroupId, request.MemberId, generation, batch.Offsets);

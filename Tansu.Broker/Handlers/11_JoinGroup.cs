@@ -1,10 +1,12 @@
 using System.Buffers.Binary;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
+using Tansu.Broker.Advice;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine.Groups;
 
 namespace Tansu.Broker.Handlers;
 
@@ -41,6 +43,7 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
             async token =>
             {
                 var join = ToJoin(context, request, shard.Replica.NowMs);
+                await RemoveAbandonedAsync(context, shard.Groups, request.GroupId, join);
                 var reply = await shard.Groups.JoinAsync(
                     request.GroupId, join, broker.Settings.CoordinatorTimeout, token, context.EndConnection);
                 response = reply switch
@@ -105,5 +108,21 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
             Array.ConvertAll(request.Protocols, static protocol => new GroupProtocol(protocol.Name, protocol.Metadata.ToArray())),
             requiresKnownMemberId: context.Version >= FirstVersionWithKnownMemberId,
             canSkipAssignment: context.Version >= FirstVersionWithSkippedAssignment);
+    }
+
+    /// <summary>
+    /// Removes the client's previous member id, for which the rebalance would wait. Applies only to librdkafka, whose
+    /// consumers never share a connection.
+    /// </summary>
+    private async Task RemoveAbandonedAsync(
+        RequestContext context, GroupCoordinator groups, string groupId, GroupJoin join)
+    {
+        if (context.Connection.CommitterId is { } committerId
+            && ClientFamilies.Of(context) == ClientFamily.Librdkafka
+            && groups.Find(groupId) is { } group
+            && AbandonedMembers.supersededBy(join, committerId, group) is { Length: > 0 } abandoned)
+        {
+            await groups.AskAsync(groupId, GroupCommand.NewLeave(abandoned), broker.Settings.CoordinatorTimeout);
+        }
     }
 }

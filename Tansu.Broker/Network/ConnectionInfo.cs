@@ -56,6 +56,9 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>The client and the user of the newest request; null before the first.</summary>
     internal Sender? Sender { get; set; }
 
+    /// <summary>The group member that has last sent an offset commit; null before the first.</summary>
+    internal string? CommitterId { get; set; }
+
     /// <summary>Whether the client's correlation ids go on from an earlier connection.</summary>
     public bool IsReconnected { get; set; }
 

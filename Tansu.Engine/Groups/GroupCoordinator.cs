@@ -271,7 +271,12 @@ public sealed class GroupCoordinator
             if (events[index] is ShardEvent.GroupChanged happened)
             {
                 changed ??= [];
-                changed[happened.groupId] = isOwn && happened.@event.IsMembersSeen && changed.GetValueOrDefault(happened.groupId, true);
+
+                // An offset commit that was stuck in an outage says nothing about the member's present state.
+                var isMark = happened.@event.IsMembersSeen
+                    || (happened.@event.IsOffsetsCommitted
+                        && _replica.NowMs - _replica.Current.TimeMs > _options.StoreTimeout.TotalMilliseconds);
+                changed[happened.groupId] = isOwn && isMark && changed.GetValueOrDefault(happened.groupId, true);
             }
         }
 

@@ -319,6 +319,55 @@ let private storms =
                 let! took = untilRebalance rig alive one
                 between 0.0 8.0 took "told"
             })
+
+        test "a commit that was stuck in the outage does not renew a session" (fun rig ->
+            task {
+                let! one = rig.Start()
+                let! _ = create one "t" 1
+
+                let gone =
+                    Consumer("group", change = fun request -> request.SessionTimeoutMs <- 45_000)
+
+                do! gather rig [ gone, one ]
+                one.Slow(seconds 100.0)
+                let! _ = gone.TryCommit(one, "t", 0, 1L)
+                one.Slow TimeSpan.Zero
+                do! rig.Sleep(seconds 110.0)
+                let! offsets = committed one "group"
+                let! state = stateOf one "group"
+                Expect.equal (offsets, state) ([ ("t", 0), 1L ], "Empty") "20 s after the outage"
+            })
+
+        for name, software, isSameConnection, waits in
+            [
+                "librdkafka's new member id replaces the one that has committed", "librdkafka", true, false
+                "a new member on another connection waits for the old one", "librdkafka", false, true
+                "a library that may share connections waits for the old member", "sarama", true, true
+            ] do
+            test name (fun rig ->
+                task {
+                    let! one = rig.Start()
+                    let second = Node(rig.Scheduler, one.Process, one.Desk.Connect(), Way())
+
+                    let hello =
+                        ApiVersionsRequest(ClientSoftwareName = software, ClientSoftwareVersion = "2")
+
+                    for node in [ one; second ] do
+                        do! node.Do(fun desk -> desk.Ask<_, ApiVersionsResponse>(hello, 3)) :> Task
+
+                    let! _ = create one "t" 1
+                    let old, fresh = Consumer "group", Consumer "group"
+                    do! gather rig [ old, one ]
+                    let! _ = old.TryCommit(one, "t", 0, 1L)
+                    do! gather rig [ old, one ]
+                    let! _ = join one (joinRequest "group" "") 9
+                    let! error = old.TryCommit(one, "t", 0, 2L)
+                    Expect.equal error ErrorCode.None "neither a rejoin nor a request for an id removes the member"
+                    let! _ = commit one (commitRequest "group" "t" [ 0, 2L ])
+                    let! took = rig.Timed(fun () -> fresh.Join(if isSameConnection then one else second))
+                    Expect.equal (took > seconds 9.0) waits "the wait for the old session"
+                    Expect.equal fresh.Members [ fresh.Id ] "the members"
+                })
     ]
 
 let private retention =
