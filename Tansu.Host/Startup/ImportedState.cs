@@ -24,17 +24,14 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
             await StoreUsersAsync(users);
         }
 
-        await CreateTopicsAsync();
         await _changes.RecordAsync(hasUsers: import.Users is not null);
+        await CreateTopicsAsync();
     }
 
     /// <summary>Like the script of the images that have this setting, warns of a topic that is rejected.</summary>
     private async Task CreateTopicsAsync()
     {
-        var specs = import.Topics.ToDictionary(
-            static topic => topic.Name,
-            static topic => new TopicSpec(topic.Name, topic.PartitionCount, topic.ReplicationFactor, topic.Configs));
-        var missing = Array.FindAll(import.Topics, topic => _changes.Settings.OfTopic(specs[topic.Name]).Applies);
+        var missing = Array.FindAll(import.Topics, topic => broker.Topics.Find(topic.Name) is null);
         if (missing.Length > 0)
         {
             var judged = await _changes.SubmitAsync(CatalogCommand.NewCreateTopics(missing, false));
@@ -43,16 +40,8 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
                 if (reply is TopicReply.TopicRefused { refusal: { IsTopicAlreadyExists: false } refusal })
                 {
                     broker.Log.Warning("Cannot create topic {Topic}: {Reason:l}", topic.Name, Errors.Describe(refusal));
-
-                    // Without a record, the next start tries again.
-                    specs.Remove(topic.Name);
                 }
             }
-        }
-
-        foreach (var (name, spec) in specs)
-        {
-            _changes.Note(_changes.Settings.OfTopic(spec), $"topic {name}", Remedies.Of(spec));
         }
     }
 
