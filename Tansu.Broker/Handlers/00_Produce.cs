@@ -161,8 +161,8 @@ internal sealed class ProduceHandler(
     private ProduceResponse? RejectAsOverloaded(RequestContext context, ProduceRequest request)
     {
         const string Reason =
-            "The produce rate exceeds the available bandwidth to object storage. Reduce the rate, enable "
-            + "compression, or add bandwidth.";
+            "The produce rate exceeds the available bandwidth to object storage, or the store is not responding. "
+            + "Check `tansu cluster` for an outage. Otherwise reduce the rate, enable compression, or add bandwidth.";
         context.Connection.Commands.Break();
         if (recordAccess.MayLog("produce requests that timed out before their upload"))
         {
