@@ -63,6 +63,9 @@ internal sealed class Fleet : IDisposable
     /// <summary>The brokers that run.</summary>
     public FleetBroker[] Brokers => [.. _brokers.Where(static broker => !broker.HasEnded)];
 
+    /// <summary>All brokers so far, including those that have exited.</summary>
+    public IReadOnlyList<FleetBroker> Started => _brokers;
+
     public string Bootstrap => _balancer?.Address.ToString() ?? string.Join(',', Brokers.Select(static broker => broker.Address));
 
     /// <summary>The requests to S3 so far; none on another store.</summary>
@@ -105,10 +108,10 @@ internal sealed class Fleet : IDisposable
     public Task JoinAsync()
     {
         var rack = _plan.Racks.Length == 0 ? null : _plan.Racks[_brokers.Count % _plan.Racks.Length];
-        string[] store = _plan.Store is null ? _plan.Reroute(_s3.Variables) : [$"STORAGE_ENGINE={_plan.Store}"];
+        string[] store = _plan.Store is null ? _s3.Variables : [$"STORAGE_ENGINE={_plan.Store}"];
         string[] data = _plan.HasDataStore ? _s3.DataStoreVariables : [];
         string[] zone = rack is null ? [] : [$"BROKER_RACK={rack}"];
-        string[] variables = ["MEMORY_LIMIT=1GiB", .. store, .. data, .. zone, .. _plan.Settings];
+        string[] variables = ["MEMORY_LIMIT=1GiB", .. _plan.Reroute([.. store, .. data]), .. zone, .. _plan.Settings];
         var broker = new FleetBroker(
             _plan.Program, variables, _balancer?.Address, _machines.ElementAtOrDefault(_brokers.Count))
         {
@@ -122,6 +125,12 @@ internal sealed class Fleet : IDisposable
     public async Task ReplaceAsync(FleetBroker old)
     {
         old.Signal("TERM");
+        await RestartAsync(old);
+    }
+
+    /// <summary>Waits until a broker has exited, and starts today's program at its address.</summary>
+    public async Task RestartAsync(FleetBroker old)
+    {
         using var late = new CancellationTokenSource(Patience);
         while (!old.HasEnded)
         {

@@ -44,6 +44,15 @@ internal sealed class FleetBroker : IDisposable
 
     public bool HasEnded => _process.EndsWithin(TimeSpan.Zero);
 
+    /// <inheritdoc cref="OtherProcess.ExitCode"/>
+    public int? ExitCode => _process.ExitCode;
+
+    /// <inheritdoc cref="OtherProcess.PeakResidentBytes"/>
+    public long PeakResidentBytes => _process.PeakResidentBytes;
+
+    /// <summary>The log, once the broker has exited.</summary>
+    public Task<string> Log => _process.Output;
+
     public Task CreateTopicAsync(int partitions) => _process.CreateTopicAsync(partitions);
 
     public async Task UntilReadyAsync()

@@ -42,6 +42,9 @@ internal sealed partial class OtherProcess : IDisposable
 
     public int Id => _process.Id;
 
+    /// <summary>The exit code; null while the process runs.</summary>
+    public int? ExitCode => _process.HasExited ? _process.ExitCode : null;
+
     /// <summary>The user and system time so far, in seconds, as the operating system counts it.</summary>
     public double ProcessorSeconds => SecondsIn(File.ReadAllText($"/proc/{_process.Id}/stat"));
 

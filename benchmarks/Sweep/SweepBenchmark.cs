@@ -6,24 +6,23 @@ namespace Tansu.Benchmarks;
 /// Searches for workloads on which default clients fall off a latency cliff. Two of three workloads are drawn from a
 /// seed. The third changes one dimension of the worst so far, and so climbs towards the worst latency.
 /// </summary>
-internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
+internal sealed class SweepBenchmark(SweepClusters clusters, TimeSpan window)
 {
-    private const string Repeat = "dotnet run -c Release --project benchmarks -- sweep";
+    public const string Repeat = "dotnet run -c Release --project benchmarks -- sweep";
 
     /// <summary>A client may need a second setting once the first has lifted its limit.</summary>
     private const int MostTunings = 2;
-
-    private readonly Lazy<PostgresServer> _postgres = new(PostgresServer.Start);
-    private int _databases;
 
     /// <summary>Takes <c>count</c>, <c>seed</c> and <c>seconds</c>, or the dimensions of one workload.</summary>
     public static async Task<int> RunAsync(string[] arguments)
     {
         CultureInfo.DefaultThreadCurrentCulture = CultureInfo.InvariantCulture;
         var given = arguments.Select(static word => word.Split('=', 2)).ToLookup(static one => one[0], one => one[^1]);
-        if (given.Any(static one => one.Key is not ("count" or "seed" or "seconds") && !Workload.IsDimension(one.Key)))
+        string[] options = ["faults", "corners", "count", "seed", "seconds"];
+        if (given.Any(one => !options.Contains(one.Key) && !Workload.IsDimension(one.Key)))
         {
-            Console.Error.WriteLine("usage: sweep [count=150] [seed=1] [seconds=4] [DIMENSION=VALUE…]");
+            Console.Error.WriteLine(
+                "usage: sweep [faults | corners[=N,N…]] [count=N] [seed=1] [seconds=4] [DIMENSION=VALUE…]");
             return 2;
         }
 
@@ -38,9 +37,32 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
         Workload Fixed(Workload workload) =>
             chosen.Aggregate(workload, static (all, one) => all.With(one.Key, one.Last()));
 
-        using var sweep = new SweepBenchmark(TimeSpan.FromSeconds(Number("seconds", 4)));
+        if (Fixed(Workload.Default).Conflict is { } conflict)
+        {
+            Console.Error.WriteLine(conflict);
+            return 2;
+        }
+
+        using var clusters = new SweepClusters();
+        var sweep = new SweepBenchmark(clusters, TimeSpan.FromSeconds(Number("seconds", 4)));
         var isSingle = chosen.Count > 0 && !given.Contains("count");
         var (draws, steps) = (new Random(Number("seed", 1)), new Random(-Number("seed", 1) - 1));
+        if (given.Contains("corners"))
+        {
+            var numbers = given["corners"].Last().Split(',');
+            var corners = FaultSweep.Corners.Select(Fixed).Index();
+            return await FaultSweep.RunAsync(
+                clusters, corners.Where(one => numbers is ["corners"] || numbers.Contains($"{one.Index}")));
+        }
+
+        if (given.Contains("faults") || Fixed(Workload.Default).HasFault)
+        {
+            var workloads = isSingle && !given.Contains("faults")
+                ? [Fixed(Workload.Default)]
+                : FaultSweep.Draw(draws, Fixed).Take(Number("count", 20));
+            return await FaultSweep.RunAsync(clusters, workloads.Index());
+        }
+
         List<Result> results = [];
         while (results.Count < (isSingle ? 1 : Number("count", 150)))
         {
@@ -52,14 +74,6 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
 
         Summarize(results);
         return results.Exists(static one => one.Fails) ? 1 : 0;
-    }
-
-    public void Dispose()
-    {
-        if (_postgres.IsValueCreated)
-        {
-            _postgres.Value.Dispose();
-        }
     }
 
     private static bool IsClimb(int number) => number % 3 == 2;
@@ -117,9 +131,8 @@ internal sealed class SweepBenchmark(TimeSpan window) : IDisposable
 
     private async Task<SweepRun> MeasureAsync(Workload workload)
     {
-        var database = workload["store"] == "tiered" ? $"sweep_{++_databases}" : null;
-        await (database is null ? Task.CompletedTask : _postgres.Value.CreateAsync(database));
-        return await SweepRun.MeasureAsync(workload, database is null ? null : _postgres.Value.Url(database), window);
+        using var fleet = await clusters.StartAsync(workload, static variables => variables);
+        return await SweepRun.MeasureAsync(workload, fleet, window);
     }
 
     private sealed record Result(int Number, Workload Workload, Workload Tuned, SweepRun Run)

@@ -3,7 +3,6 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Text.Json;
 using Confluent.Kafka;
-using Confluent.Kafka.Admin;
 
 namespace Tansu.Benchmarks;
 
@@ -23,28 +22,18 @@ internal sealed record SweepRun(
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
     private static readonly string[] MockThreads = [".NET TP Worker", ".NET Sockets", ".NET Timer", ".NET Tiered"];
 
-    /// <summary>Starts a cluster, runs the workload, and measures for a time after a warm-up.</summary>
-    public static async Task<SweepRun> MeasureAsync(Workload workload, string? database, TimeSpan window)
+    /// <summary>Runs the workload, and measures for a time after a warm-up.</summary>
+    public static async Task<SweepRun> MeasureAsync(Workload workload, Fleet fleet, TimeSpan window)
     {
-        using var fleet = await Fleet.StartAsync(new FleetPlan(workload.Number("brokers"))
-        {
-            HasOneAddress = workload["brokers"].EndsWith("-shared", StringComparison.Ordinal),
-            Racks = ["a"],
-            Store = database,
-            HasDataStore = database is not null,
-            Settings = [$"MEMORY_LIMIT={workload["memory"]}"],
-        });
-        fleet.HasTail = false;
-        await CreateTopicsAsync(workload, fleet);
-
         using var stop = new CancellationTokenSource();
         var (read, readLate) = (new ConcurrentBag<Trip>(), new ConcurrentBag<Trip>());
-        var producing = new SweepProducers(workload, fleet.Bootstrap, WarmUp + window).RunAsync();
-        List<Task> consumers = [FleetClients.OnOwnThread(() => Consume(workload, fleet, "first", read, stop.Token))];
+        var servers = fleet.Bootstrap;
+        var producing = new SweepProducers(workload, servers, WarmUp + window).RunAsync();
+        List<Task> consumers = [FleetClients.OnOwnThread(() => Consume(workload, servers, "first", read, stop.Token))];
         await Task.WhenAny(producing, Task.Delay(WarmUp));
         var lateCount = workload.Number("catch-up");
         consumers.AddRange(Enumerable.Range(0, lateCount).Select(number =>
-            FleetClients.OnOwnThread(() => Consume(workload, fleet, $"late-{number}", readLate, stop.Token))));
+            FleetClients.OnOwnThread(() => Consume(workload, servers, $"late-{number}", readLate, stop.Token))));
 
         var cores = await MeasureCoresAsync(window);
         var (trips, sent) = await producing;
@@ -74,28 +63,20 @@ internal sealed record SweepRun(
         $"p50 {P50:F0}, p99 {P99:F0}, end to end p99 {EndToEndP99:F0} ms, {RecordsPerSecond:F0} records/s, "
         + $"clients {ClientCores:F2} cores, {Missing} missing";
 
-    private static async Task CreateTopicsAsync(Workload workload, Fleet fleet)
-    {
-        using var admin = new AdminClientBuilder(new AdminClientConfig { BootstrapServers = fleet.Bootstrap })
-            .SetLogHandler(static (_, _) => { }).Build();
-        await admin.CreateTopicsAsync(workload.Topics.Select(name =>
-            new TopicSpecification { Name = name, NumPartitions = workload.PartitionsOfTopic, ReplicationFactor = 1 }));
-    }
-
     /// <summary>Reads all partitions and commits. A fixed assignment keeps rebalances out of the short run.</summary>
-    private static void Consume(
-        Workload workload, Fleet fleet, string group, ConcurrentBag<Trip> trips, CancellationToken stop)
+    public static void Consume(
+        Workload workload, string bootstrap, string group, ConcurrentBag<Trip> trips, CancellationToken stop)
     {
-        var config = new ConsumerConfig { BootstrapServers = fleet.Bootstrap, GroupId = group };
-        using var consumer = new ConsumerBuilder<Ignore, double>(config)
+        var config = new ConsumerConfig { BootstrapServers = bootstrap, GroupId = group };
+        using var consumer = new ConsumerBuilder<long, double>(config)
             .SetValueDeserializer(new TimeOfSending()).SetLogHandler(static (_, _) => { }).Build();
         consumer.Assign(workload.Topics.SelectMany(topic => Enumerable.Range(0, workload.PartitionsOfTopic)
             .Select(partition => new TopicPartitionOffset(topic, partition, 0))));
         while (!stop.IsCancellationRequested)
         {
-            if (consumer.Consume(20) is { Message.Value: var sentMs })
+            if (consumer.Consume(20) is { Message.Value: var sentMs, Message.Key: var key })
             {
-                trips.Add(new(sentMs, SweepProducers.NowMs - sentMs));
+                trips.Add(new(key, sentMs, SweepProducers.NowMs - sentMs));
             }
         }
     }

@@ -9,6 +9,10 @@ internal sealed class Workload
     private const int MostRecordsPerSecond = 6000;
     private const int MostBytesPerSecond = 30_000_000;
 
+    /// <summary>The load up to which a cluster must recover from a fault in time.</summary>
+    private const int FaultRecordsPerSecond = 3000;
+    private const int FaultBytesPerSecond = 4_000_000;
+
     /// <summary>The values that are drawn; a repeated one is more likely. The first is the default.</summary>
     private static readonly (string Name, string[] Values)[] Dimensions =
     [
@@ -31,12 +35,42 @@ internal sealed class Workload
         ("batch.size", ["0"]),
     ];
 
+    /// <summary>Drawn separately, so that a seed's workloads without faults do not depend on them.</summary>
+    private static readonly (string Name, string[] Values)[] FaultDimensions =
+    [
+        ("fault", ["none", "hang", "reset", "throttle", "slow", "kill", "stop", "freeze"]),
+        ("fault-seconds", ["40", "40", "10", "70", "120"]),
+        ("fault-tier", ["both", "log", "data"]),
+        ("crowd", ["0", "0", "500"]),
+    ];
+
+    private static readonly string[] Stores = ["s3", "azure", "postgres", "tiered", "directory"];
+
     private readonly Dictionary<string, string> _values;
 
     private Workload(Dictionary<string, string> values) => _values = values;
 
     public static Workload Default { get; } =
-        new(Dimensions.ToDictionary(static one => one.Name, static one => one.Values[0]));
+        new(Dimensions.Concat(FaultDimensions).ToDictionary(static one => one.Name, static one => one.Values[0]));
+
+    public bool HasFault => this["fault"] != "none";
+
+    /// <summary>The signal that the fault sends to the writer; null for a fault of the store.</summary>
+    public string? Signal => this["fault"] switch { "kill" => "KILL", "stop" => "TERM", "freeze" => "STOP", _ => null };
+
+    /// <summary>The reason why the workload cannot run; null if it can.</summary>
+    public string? Conflict => (this["store"], this["fault"], this["fault-tier"]) switch
+    {
+        var (store, _, _) when !Stores.Contains(store) => $"store must be one of {string.Join(", ", Stores)}",
+        var (_, fault, _) when !FaultDimensions[0].Values.Contains(fault) =>
+            $"fault must be one of {string.Join(", ", FaultDimensions[0].Values)}",
+        (not "tiered", _, not "both") or (_, _, not ("both" or "log" or "data")) =>
+            "fault-tier must be log or data, and needs store=tiered",
+        ("postgres", "throttle", _) or (_, "throttle", "log") => "PostgreSQL does not throttle; use fault=slow",
+        ("directory", not "none", _) when Signal is null => "store=directory needs fault=kill, stop or freeze",
+        ("directory", _, _) when Number("brokers") > 1 => "store=directory needs brokers=1",
+        _ => null,
+    };
 
     public bool IsJava => this["client"] == "java";
 
@@ -59,17 +93,25 @@ internal sealed class Workload
 
     /// <summary>The records per second of one producer while it sends.</summary>
     public double RateOfProducer =>
-        Math.Min(MostRecordsPerSecond, BytesPerSecond / Number("bytes")) * Number("percent") / 100.0 / Producers;
+        Math.Min(HasFault ? FaultRecordsPerSecond : MostRecordsPerSecond, BytesPerSecond / Number("bytes"))
+        * Number("percent") / 100.0 / Producers;
 
     /// <summary>Clients and brokers spend CPU on compression, so two cores carry fewer bytes.</summary>
-    private int BytesPerSecond => MostBytesPerSecond / (this["compression"] == "none" ? 1 : 3);
+    private int BytesPerSecond =>
+        HasFault ? FaultBytesPerSecond : MostBytesPerSecond / (this["compression"] == "none" ? 1 : 3);
 
     public string this[string name] => _values[name];
 
     public static bool IsDimension(string name) => Default._values.ContainsKey(name);
 
-    public static Workload Draw(Random random) =>
-        new(Dimensions.ToDictionary(static one => one.Name, one => random.GetItems(one.Values, 1)[0]));
+    public static Workload Draw(Random random) => Default.WithDrawn(Dimensions, random);
+
+    /// <summary>Draws the store and the fault too. The result may have no fault, or a <see cref="Conflict"/>.</summary>
+    public static Workload DrawWithFault(Random random)
+    {
+        var drawn = Draw(random).WithDrawn([.. FaultDimensions, ("store", Stores)], random);
+        return drawn["store"] == "tiered" && drawn.Signal is null ? drawn : drawn.With("fault-tier", "both");
+    }
 
     public int Number(string name) => int.Parse(this[name].Split('-')[0], CultureInfo.InvariantCulture);
 
@@ -84,7 +126,10 @@ internal sealed class Workload
     }
 
     /// <summary>Lists the values that differ from the defaults.</summary>
-    public override string ToString() => string.Join(' ', Dimensions
+    public override string ToString() => string.Join(' ', Dimensions.Concat(FaultDimensions)
         .Where(one => one.Name == "client" || this[one.Name] != one.Values[0])
         .Select(one => $"{one.Name}={this[one.Name]}"));
+
+    private Workload WithDrawn((string Name, string[] Values)[] dimensions, Random random) =>
+        dimensions.Aggregate(this, (all, one) => all.With(one.Name, random.GetItems(one.Values, 1)[0]));
 }
