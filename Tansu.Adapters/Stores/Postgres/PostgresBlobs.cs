@@ -54,12 +54,11 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
         StoreNames.CheckBlob(name);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(content.Length, MaxBytes, nameof(content));
         cancellationToken.ThrowIfCancellationRequested();
-        using var bytes = new OnePiece(content);
-        var memory = bytes.Memory;
+        using var bytes = new SequenceStream(content);
         await connections.RunAsync(
             $"Storing object {name}",
-            memory.Length,
-            (connection, token) => Guarded(connection, Put, Parameter(name), Parameter(memory)).RunAsync(token),
+            checked((int)content.Length),
+            (connection, token) => Guarded(connection, Put, Parameter(name), Parameter(bytes)).RunAsync(token),
             cancellationToken).ConfigureAwait(false);
         if (DataObjectName.TimeOf(name) > 0)
         {

@@ -1,5 +1,3 @@
-using System.Buffers;
-using System.Runtime.InteropServices;
 using Npgsql;
 using NpgsqlTypes;
 
@@ -75,6 +73,16 @@ internal static class PostgresCommands
     public static NpgsqlParameter Parameter(ReadOnlyMemory<byte> value) =>
         new NpgsqlParameter<ReadOnlyMemory<byte>> { TypedValue = value, NpgsqlDbType = NpgsqlDbType.Bytea };
 
+    /// <summary>
+    /// Sends the whole stream, even if an earlier statement has read it. A contiguous copy would take megabytes of heap
+    /// that no budget counts.
+    /// </summary>
+    public static NpgsqlParameter Parameter(SequenceStream value)
+    {
+        value.Position = 0;
+        return new NpgsqlParameter<Stream> { TypedValue = value, NpgsqlDbType = NpgsqlDbType.Bytea };
+    }
+
     /// <summary>Fills <paramref name="destination"/> from a column of the current row.</summary>
     /// <returns>False if the column has fewer bytes.</returns>
     public static async Task<bool> FillAsync(
@@ -88,39 +96,6 @@ internal static class PostgresCommands
         {
             return await stream.ReadAtLeastAsync(destination, destination.Length, throwOnEndOfStream: false, cancellationToken)
                 .ConfigureAwait(false) == destination.Length;
-        }
-    }
-}
-
-/// <summary>
-/// The bytes of a sequence in one piece: the sequence's own memory if it has a single segment, otherwise a rented copy.
-/// </summary>
-internal readonly struct OnePiece : IDisposable
-{
-    private readonly byte[]? _rented;
-
-    public OnePiece(ReadOnlySequence<byte> sequence)
-    {
-        // Copy memory that is not an array: it may be freed while the driver still cleans up after a broken connection.
-        if (sequence.IsSingleSegment && MemoryMarshal.TryGetArray(sequence.First, out _))
-        {
-            Memory = sequence.First;
-            return;
-        }
-
-        var length = checked((int)sequence.Length);
-        _rented = ArrayPool<byte>.Shared.Rent(length);
-        sequence.CopyTo(_rented);
-        Memory = _rented.AsMemory(0, length);
-    }
-
-    public ReadOnlyMemory<byte> Memory { get; }
-
-    public void Dispose()
-    {
-        if (_rented is not null)
-        {
-            ArrayPool<byte>.Shared.Return(_rented);
         }
     }
 }

@@ -156,9 +156,8 @@ internal sealed class PostgresEventLog(
             return AppendOutcome.Conflict;
         }
 
-        using var headBytes = new OnePiece(head);
-        using var payloadBytes = new OnePiece(payload);
-        var (headMemory, payloadMemory) = (headBytes.Memory, payloadBytes.Memory);
+        using var headBytes = new SequenceStream(head);
+        using var payloadBytes = new SequenceStream(payload);
         var uploads = connections.Guard.Uploads;
         var isSent = false;
         try
@@ -167,7 +166,7 @@ internal sealed class PostgresEventLog(
             isSent = true;
             if (!await connections.RunCheckedAsync(
                 lease.Connection,
-                (open, token) => InsertAsync(open, number, headMemory, payloadMemory, token),
+                (open, token) => InsertAsync(open, number, headBytes, payloadBytes, token),
                 work).ConfigureAwait(false))
             {
                 return AppendOutcome.Conflict;
@@ -365,8 +364,8 @@ internal sealed class PostgresEventLog(
     private async Task<bool> InsertAsync(
         NpgsqlConnection connection,
         long number,
-        ReadOnlyMemory<byte> head,
-        ReadOnlyMemory<byte> payload,
+        SequenceStream head,
+        SequenceStream payload,
         CancellationToken cancellationToken)
     {
         // Expire the proof early here, so that the server seldom has to reject it.

@@ -38,12 +38,11 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
 
     public async Task SaveAsync(long number, ReadOnlySequence<byte> content, CancellationToken cancellationToken)
     {
-        using var bytes = new OnePiece(content);
-        var memory = bytes.Memory;
+        using var bytes = new SequenceStream(content);
         var saved = await connections.RunAsync(
             $"Saving snapshot {number} of log {name}",
-            memory.Length,
-            (connection, token) => SaveAsync(connection, number, memory, token),
+            checked((int)content.Length),
+            (connection, token) => SaveAsync(connection, number, bytes, token),
             cancellationToken).ConfigureAwait(false);
         if (!saved)
         {
@@ -75,7 +74,7 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
     private async Task<bool> SaveAsync(
         NpgsqlConnection connection,
         long number,
-        ReadOnlyMemory<byte> content,
+        SequenceStream content,
         CancellationToken cancellationToken)
     {
         var save = connections.Guard.CommandOnLog(
@@ -84,7 +83,7 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
             _seen,
             Parameter(id),
             Parameter(number),
-            Parameter((long)Crc32C.Compute(content.Span)),
+            Parameter((long)Crc32C.Compute(content.Content)),
             Parameter(content));
         if (await save.RunAsync(cancellationToken).ConfigureAwait(false) == 0)
         {

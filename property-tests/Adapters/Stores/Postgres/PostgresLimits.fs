@@ -1,4 +1,4 @@
-/// PostgreSQL stores that share a small connection limit.
+/// PostgreSQL stores that share a small connection limit, or have little memory.
 module Tansu.PropertyTests.Stores.PostgresLimits
 
 open System
@@ -93,8 +93,24 @@ let private sharing (scope: string) (start: unit -> Server) (restrict: Server ->
 let private limitRole (server: Server) (role: string) (limit: int) =
     server.Execute("postgres", $"ALTER ROLE {role} CONNECTION LIMIT {limit}")
 
+let private writesWithoutCopies =
+    testCaseTask "large entries, objects and snapshots are sent without a copy on the heap" (fun () ->
+        task {
+            let! _, url = shared.Value.NewOwnedDatabase()
+            let! broker, log = openBroker url (ConcurrentQueue())
+            use store = broker
+            let content = inPieces 100_000 (Array.zeroCreate 20_000_000)
+            let before = GC.GetTotalAllocatedBytes true
+            let! outcome = log.TryAppendAsync(1L, sequence (headOf 1L), content, none)
+            Expect.equal outcome AppendOutcome.Appended "the entry"
+            do! log.SaveSnapshotAsync(1L, content, none)
+            do! (store :> IStore).Blobs.PutAsync("large", content, none)
+            Expect.isLessThan (GC.GetTotalAllocatedBytes true - before) content.Length "the allocated bytes"
+        })
+
 let tests =
     testList "postgres connection limits" [
+        testSequenced writesWithoutCopies
         sharing "role" shared.Force (fun server name -> limitRole server name 20)
         sharing "database" shared.Force (fun server name ->
             server.Execute("postgres", $"ALTER DATABASE {name} CONNECTION LIMIT 20"))

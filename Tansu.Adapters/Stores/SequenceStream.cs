@@ -4,8 +4,8 @@ namespace Tansu.Adapters.Stores;
 
 /// <summary>Reads a sequence as a stream, without copying the sequence.</summary>
 /// <remarks>
-/// The stream can seek, because the driver sends other streams in signed chunks. After disposal nothing reads the
-/// sequence's memory any more, not even a request that was abandoned half way.
+/// The stream can seek, because S3's driver sends other streams in signed chunks, and PostgreSQL's copies them. After
+/// disposal nothing reads the sequence's memory any more, not even a request that was abandoned half way.
 /// </remarks>
 internal sealed class SequenceStream(ReadOnlySequence<byte> content) : Stream
 {
