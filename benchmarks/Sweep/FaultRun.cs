@@ -8,7 +8,7 @@ namespace Tansu.Benchmarks;
 /// <param name="Crashes">The brokers that exited by themselves.</param>
 /// <param name="PeakBytes">The peak resident memory of any broker.</param>
 /// <param name="Acknowledged">The acknowledged records. In a transaction, they count once it is committed.</param>
-/// <param name="Lost">Those that the running consumer, or a new one afterwards, did not get.</param>
+/// <param name="Lost">The acknowledged records that the running consumer, or a new one afterwards, did not get.</param>
 /// <param name="LostOffsets">The crowd's groups whose last acknowledged offset could not be read back.</param>
 /// <param name="Duplicates">The additional copies of records in the log.</param>
 /// <param name="RecoverySeconds">The time from the fault's end until the last late or failed record was sent.</param>
@@ -44,6 +44,7 @@ internal sealed record FaultRun(
         return run with { Log = string.Concat(await Task.WhenAll(fleet.Started.Select(static one => one.Log))) };
     }
 
+    /// <summary>The verdict. Without idempotence, a retry may create a duplicate.</summary>
     public bool Passes(Workload workload)
     {
         var memory = workload["memory"];

@@ -12,7 +12,7 @@ internal static class FaultSweep
         "fault=hang fault-seconds=120 bytes=300 producers=4 partitions=256",
 
         // Large records fill the request budgets, and lagging consumers those of fetches.
-        "fault=reset bytes=200000 producers=32 catch-up=3 store=postgres",
+        "fault=reset bytes=200000 producers=32 catch-up=3 store=postgres crowd=900",
         "fault=throttle bytes=10000 producers=8 catch-up=3 partitions=64 store=azure client=java",
         "fault=hang fault-tier=data bytes=200000 producers=8 catch-up=3 store=tiered brokers=3",
 

@@ -29,8 +29,9 @@ internal sealed class SweepClusters : IDisposable
         {
             using var admin = new AdminClientBuilder(new AdminClientConfig { BootstrapServers = fleet.Bootstrap })
                 .SetLogHandler(static (_, _) => { }).Build();
+            var partitions = workload.PartitionsOfTopic;
             await admin.CreateTopicsAsync(workload.Topics.Select(name =>
-                new TopicSpecification { Name = name, NumPartitions = workload.PartitionsOfTopic }));
+                new TopicSpecification { Name = name, NumPartitions = partitions, ReplicationFactor = 1 }));
             return fleet;
         }
         catch
