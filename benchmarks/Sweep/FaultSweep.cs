@@ -26,7 +26,7 @@ internal static class FaultSweep
         "fault=stop fault-seconds=10 bytes=10000 producers=8 delivery=transactions store=tiered brokers=3-shared",
 
         // A broker of 256 MiB accepts 1,024 connections.
-        "fault=hang bytes=3000 producers=4 brokers=3 crowd=2900",
+        "fault=hang bytes=3000 producers=4 brokers=3 crowd=2700",
         "fault=reset bytes=3000 producers=4 catch-up=3 crowd=1000",
         "fault=kill bytes=3000 producers=4 store=directory crowd=1000",
     ];
