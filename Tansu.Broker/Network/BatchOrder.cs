@@ -117,7 +117,7 @@ internal sealed class BatchOrder
         }
     }
 
-    /// <summary>Notes that a transactional batch was in order, so that the next leader move counts as new.</summary>
+    /// <summary>Notes that a batch was in order, so that the next leader move counts as new.</summary>
     public void NoteInOrder(in Key key)
     {
         lock (_gaps)

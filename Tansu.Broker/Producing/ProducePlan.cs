@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
+using Tansu.Broker.Advice;
 using Tansu.Broker.Aliases;
 using Tansu.Broker.Fetching;
 using Tansu.Broker.Network;
@@ -537,7 +538,7 @@ internal sealed class ProducePlan(
             recordAccess.Produced.Add(batch.LastOffsetDelta + 1L, batch.Records.Length);
             answer.BaseOffset = reply.baseOffset;
             answer.LogStartOffset = reply.logStartOffset;
-            if (batch.IsTransactional)
+            if (batch.ProducerId >= 0)
             {
                 context.Connection.Batches.NoteInOrder(KeyOf(batch));
             }
@@ -547,10 +548,12 @@ internal sealed class ProducePlan(
             _isCatalogOld = true;
             Refuse(answer, UnknownTopic, null);
         }
-        else if (reply.refusal.IsOutOfOrderSequence && batch.IsTransactional && recordAccess.MayLeadersMove
+        else if (reply.refusal.IsOutOfOrderSequence && recordAccess.MayLeadersMove
+            && (batch.IsTransactional || ClientFamilies.Of(context) == ClientFamily.Librdkafka)
             && context.Connection.Batches.MayHaveOvertaken(KeyOf(batch), recordAccess.NowMs))
         {
-            // Without a transaction, the producer recovers from the usual error by itself.
+            // The usual error aborts a transaction. Without one, librdkafka bumps its epoch and renumbers the
+            // unanswered batches of all partitions, which duplicates those that were stored.
             Refuse(answer, ErrorCode.NotEnoughReplicas, "The producer's previous batch may be in flight; retry.");
         }
         else

@@ -102,6 +102,24 @@ let private acrossBrokers = [
             do! send [ -5_000L, 8, retry; 1_000L, 8, outOfOrder ]
         })
 
+    scene "a gap of librdkafka is retriable for a second, if leaders can move" (fun space clock desk ->
+        task {
+            let hello =
+                ApiVersionsRequest(ClientSoftwareName = "librdkafka", ClientSoftwareVersion = "2.16.0")
+
+            let! _ = desk.Ask<_, ApiVersionsResponse>(hello, 3)
+            let! id = newId desk
+            do! expect desk id [ 0, accepted; 2, outOfOrder ]
+            use! _other = openDesk space 9093 1
+            let! _ = desk.Create("seen", 1, [])
+            do! expect (desk.Connect()) id [ 2, outOfOrder ]
+            do! expect desk id [ 2, retry; 1, accepted; 2, accepted ]
+            clock.Pass 2_000L
+            do! expect desk id [ 9, retry ]
+            clock.Pass 1_000L
+            do! expect desk id [ 9, outOfOrder ]
+        })
+
     scene "a broker that has run for days still issues young ids" (fun _ clock desk ->
         task {
             let! _ = newId desk
