@@ -8,6 +8,10 @@ module Tansu.Domain.GroupPause
 [<Literal>]
 let LeaseMs = 45_000L
 
+/// `noticeMs` for the default session timeout, for members that are no longer known.
+[<Literal>]
+let UsualNoticeMs = 17_000
+
 /// Whether consumers may hold positions under a name that are wrong for the restored topic. `undeleted` is the topic
 /// whose deletion is undone, or the empty id.
 let isNeeded (catalog: CatalogState) (name: string) (undeleted: TopicId) =
@@ -69,6 +73,15 @@ let awaitedTopics (nowMs: int64) (catalog: CatalogState) (group: Group) =
 let isPaused (nowMs: int64) (catalog: CatalogState) (group: Group) =
     awaitedTopics nowMs catalog group
     |> Array.exists (fun id -> catalog.History.PendingRestores.ContainsKey id.Value)
+
+/// Whether another restore may just have removed a group's members, which then still read this restore's name too.
+let isPausedByAnother (restored: Topic) (nowMs: int64) (catalog: CatalogState) (group: Group) =
+    let awaited = awaitedTopics nowMs catalog group
+
+    let isOther (id: TopicId) =
+        id <> restored.Id && catalog.History.PendingRestores.ContainsKey id.Value
+
+    Array.contains restored.Id awaited && Array.exists isOther awaited
 
 /// The retriable rejection of a join or a heartbeat in a pause. Null if the group rejects the command anyway, because
 /// that error makes a removed member drop its partitions.

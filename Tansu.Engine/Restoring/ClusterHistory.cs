@@ -253,7 +253,7 @@ public sealed class ClusterHistory
                     : $"This replaces the empty topic {name}, which was re-created after the deletion. ")
                 + "Running groups with restored offsets pause, usually for 20 s, and continue at those offsets. All "
                 + "other consumers, including those that use assign(), keep their position and may repeat or skip "
-                + "records. They must be stopped during the restore.");
+                + "records. They must be stopped during the restore, and so must producers.");
         }
 
         if (submit is null || restore.Replaced is not { } replaced)

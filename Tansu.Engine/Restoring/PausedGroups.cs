@@ -19,9 +19,16 @@ internal sealed class PausedGroups(Topic restored, CatalogLog catalog, ShardSet 
     public async Task PauseAsync(Action<string> onStep, CancellationToken cancellationToken)
     {
         var left = TimeSpan.Zero;
+        var isOverlapping = false;
         while (true)
         {
             var notice = await RemoveReadersAsync();
+            if (!isOverlapping && OverlapsAnotherRestore())
+            {
+                isOverlapping = true;
+                notice = TimeSpan.FromMilliseconds(Math.Max(notice.TotalMilliseconds, GroupPause.UsualNoticeMs));
+            }
+
             left = notice > left ? notice : left;
             if (left == TimeSpan.Zero)
             {
@@ -35,6 +42,9 @@ internal sealed class PausedGroups(Topic restored, CatalogLog catalog, ShardSet 
             left -= step;
         }
     }
+
+    private bool OverlapsAnotherRestore() => shards.Any(shard => shard.Current.State.Groups.Any(
+        item => GroupPause.isPausedByAnother(restored, shard.NowMs, catalog.State, item.Value)));
 
     /// <summary>Renews the pauses and removes new readers. Returns the time in which those will notice.</summary>
     private async Task<TimeSpan> RemoveReadersAsync()

@@ -231,7 +231,12 @@ internal sealed class TopicRestore
             if (PausesGroups && pause is not null)
             {
                 await pause();
-                Replaced = await FindReplaceableAsync();
+
+                // Records that have reached the same topic during the pause are kept under another name.
+                if (_catalog.State.TopicsByName.GetValueOrDefault(Plan.Topic.Name)?.Id.Value != Replaced?.Id.Value)
+                {
+                    Replaced = await FindReplaceableAsync();
+                }
             }
 
             var reply = await submit(

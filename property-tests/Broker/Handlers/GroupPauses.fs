@@ -93,24 +93,28 @@ let private delete (node: Node) : Task =
 let private produce (node: Node) : Task =
     node.Do(fun desk -> desk.Produce("t", [ 0, batch 5 ]))
 
-/// Undoes the first deletion of `t`. Returns the reason for a failure, or an empty text.
-let private undelete (node: Node) (name: string) =
+/// Undoes the first deletion of a topic. Returns the reason for a failure, or an empty text.
+let private undeleteOf (topic: string) (node: Node) (name: string) =
     node.Do(fun desk ->
         task {
             let cluster = desk.Broker.Cluster
-            let id = Deletion(cluster.Catalog.History.DeletedTopics[0]).Id
+
+            let id =
+                Deletion(cluster.Catalog.History.DeletedTopics.Find(fun one -> one.DeletedName = topic)).Id
 
             let submit =
                 Func<_, _, _>(fun command timeout -> cluster.SubmitAsync(command, timeout))
 
             try
                 let! _ =
-                    cluster.History.UndeleteAsync("t", name, id, submit, ignore, CancellationToken.None)
+                    cluster.History.UndeleteAsync(topic, name, id, submit, ignore, CancellationToken.None)
 
                 return ""
             with :? RestoreException as failure ->
                 return failure.Message
         })
+
+let private undelete = undeleteOf "t"
 
 /// Runs a test with two brokers, after `t` was deleted with a committed offset of 5.
 let private deleted name (isRecreated: bool) (body: Rig -> Node -> Node -> Task<unit>) =
@@ -189,6 +193,28 @@ let tests =
                 do! resumes classic rig one other
             })
 
+        deleted "a second undelete waits for the members that the first has removed" true (fun rig one other ->
+            task {
+                let! _ = create one "u" 1
+                let! _ = commit one (commitRequest "g" "u" [ 0, 0L ])
+                do! rig.Sleep(seconds 1.0)
+
+                let! _ =
+                    one.Do(fun desk -> desk.Broker.Cluster.DeleteTopicsAsync([| Tansu.Domain.ByName "u" |], patience))
+
+                let! _ = create one "u" 1
+                do! classic () other false |> expect ErrorCode.None "the join"
+                let first = undelete other "t"
+                do! rig.Sleep(seconds 1.0)
+                let second = undeleteOf "u" one "u"
+                do! rig.Sleep(seconds 14.0)
+                Expect.isFalse second.IsCompleted "before the member's heartbeat"
+
+                for restoring in [ first; second ] do
+                    let! failure = restoring
+                    Expect.equal failure "" "the undelete"
+            })
+
         deleted "a member stays if the topic was not re-created" false (undisturbed classic "t")
         deleted "a member stays if the topic gets another name" true (undisturbed classic "u")
         deleted "a member stays if it reads only other topics" true (undisturbed (classicOf 'u' None) "t")
@@ -201,13 +227,15 @@ let tests =
                 do! resumes classic rig other other
             })
 
-        deleted "a record in the pause fails the undelete, which ends the pause" true (fun rig one other ->
+        deleted "a record in the pause is kept under another name" true (fun rig one other ->
             task {
                 let! restoring, joining = pause rig one other (classic ())
                 do! produce other
                 let! failure = restoring
                 do! joining |> expect ErrorCode.CoordinatorLoadInProgress "the waiting join"
-                Expect.stringContains failure "has received records" "the reason"
+                Expect.equal failure "" "the undelete"
+                let names = one.Desk.Broker.Cluster.Catalog.TopicsByName.Keys
+                Expect.exists names (fun (name: string) -> name.Contains "-replaced-") "the late records"
                 do! classic () other false |> expect ErrorCode.None "a join"
             })
 
