@@ -195,7 +195,9 @@ internal sealed class ProduceHandler(
         {
             // The broker gave up an earlier command of this connection, so a later idempotent batch could count as its
             // producer's first. On a new connection the client sends both again, in order.
-            throw new KafkaFormatException("an earlier produce request was abandoned, so the client must reconnect and retry");
+            throw new KafkaFormatException(
+                "an earlier produce request was abandoned, so the client must reconnect and retry",
+                context.Connection.Commands.Reason);
         }
 
         var plan = new ProducePlan(recordAccess, transactionAccess, context, context.Version >= FirstVersionWithTopicIds)

@@ -29,7 +29,7 @@ public sealed class CommandChain
     public bool HasSequences { get; set; }
 
     /// <summary>The exception for the commands behind the abandoned one, none of which has reached the store.</summary>
-    internal Exception Reason => _reason ?? GivenUp;
+    public Exception Reason => _reason ?? GivenUp;
 
     private static TimeoutException GivenUp => new("An earlier request on the same connection failed or timed out.");
 

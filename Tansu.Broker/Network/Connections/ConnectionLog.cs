@@ -1,5 +1,6 @@
 using Serilog;
 using Serilog.Events;
+using Tansu.Adapters.Stores;
 using Tansu.Codec;
 
 namespace Tansu.Broker.Network;
@@ -44,6 +45,13 @@ internal sealed class ConnectionLog(string remoteAddress, ILogger log, RateLimit
     public void Malformed(KafkaFormatException malformed)
     {
         IsEndedByRequest = IsMalformed = true;
-        Closing("{Reason}", malformed.Message);
+        if (malformed.InnerException is TimeoutException or StoreUnavailableException)
+        {
+            ClosingAmongMany("abandoned produce requests", "{Reason}", malformed.Message);
+        }
+        else
+        {
+            Closing("{Reason}", malformed.Message);
+        }
     }
 }
