@@ -36,7 +36,7 @@ let private pipelined connections perConnection version (request: int -> #IMessa
     Frame = request >> Frames.encode "client" 1 version
 }
 
-/// One request on each of almost as many connections as the broker admits.
+/// Sends one request on each of almost as many connections as the broker admits.
 let private crowd version request = pipelined 1000 1 version request
 
 /// The clients share one frame, since they also share the heap with the broker.
@@ -78,7 +78,7 @@ let private outages =
         "hangs", { Faults.none with Delay = TimeSpan.FromHours 1.0 }
     ]
 
-/// One broker, one outage of 70 s, and the requests that arrive at its start.
+/// A broker, an outage of 70 s, and the requests that arrive at its start.
 type private Outage(outage: Faults, load: Load) =
     let scheduler = Scheduler(Random 1, 20_000_000)
     let findings = Findings((fun () -> scheduler.Now), false)
