@@ -286,6 +286,11 @@ public sealed class Compactor
             return;
         }
 
+        if (scope.Space.Postponed > 0)
+        {
+            await EmptyOldestFilesAsync(scope);
+        }
+
         await _keys.CleanDueAsync(scope, cleanup);
 
         // A busy pass leaves more small chunks, so that it keeps up.
@@ -293,6 +298,34 @@ public sealed class Compactor
         await _merger.MergeSmallAsync(scope, scope.LastingState, limits, static () => false);
         await _shelves.ShelveAsync(scope, _options.Limits);
         await _shelves.FreeAsync(scope, FreeingTime);
+    }
+
+    /// <summary>Empties nearly dead log files despite the space limit, since each keeps all later files.</summary>
+    private async Task EmptyOldestFilesAsync(CompactionScope scope)
+    {
+        if (scope.Log.Files is not { } files || _options.Disk is not { } disk)
+        {
+            return;
+        }
+
+        var oldest = Shard.oldestEntry(scope.State);
+        scope.Space.IsLifted = true;
+        try
+        {
+            foreach (var below in files.ListFirstNumbers().Where(first => first > oldest))
+            {
+                var jobs = CompactionPlan.oldestJobs(_options.JobBytes, long.MaxValue, below, scope.State);
+                var liveBytes = jobs.Sum(static job => job.Sum(CompactionPlan.lengthOf));
+                if (liveBytes > disk.FileBytes / 8 || !await _merger.RunAsync(scope, jobs))
+                {
+                    return;
+                }
+            }
+        }
+        finally
+        {
+            scope.Space.IsLifted = false;
+        }
     }
 
     private bool IsDue(CompactionScope scope, Cleanups cleanup)

@@ -301,7 +301,7 @@ internal sealed class SpareLogFiles : IDisposable
         lock (_gate)
         {
             ForgetEarlier();
-            return !IsOff && _paths.Count < _fillTimes.Count;
+            return !IsOff && _context.Room is not { IsShort: true } && _paths.Count < _fillTimes.Count;
         }
     }
 

@@ -13,6 +13,7 @@ open Tansu.PropertyTests.Stores.Helpers
 /// A disk that holds a memory store, and remembers its lowest free space.
 type internal Volume(space: MemorySpace, totalBytes: int64) =
     member val TotalBytes = totalBytes with get, set
+    member val OtherBytes = 0L with get, set
     member val MinFreeBytes = Int64.MaxValue with get, set
 
     interface IVolume with
@@ -25,7 +26,7 @@ type internal Volume(space: MemorySpace, totalBytes: int64) =
         member _.SettleAsync() = Task.CompletedTask
 
         member this.Measure() =
-            let freeBytes = this.TotalBytes - space.Usage.Bytes
+            let freeBytes = this.TotalBytes - this.OtherBytes - space.Usage.Bytes
             this.MinFreeBytes <- min this.MinFreeBytes freeBytes
             Nullable(struct (this.TotalBytes, freeBytes))
 
@@ -191,6 +192,28 @@ let tests =
                 Expect.isFalse scene.Shard.Compactor.MergingWaitsForSpace "the problem has cleared"
                 do! expectErased scene volume events
             })
+
+        on
+            (fun () -> directoryWith 500_000L)
+            "a quiet topic keeps no expired log files while merging waits"
+            (fun scene ->
+                task {
+                    let volume = Volume(MemorySpace(), diskBytes, OtherBytes = diskBytes * 85L / 100L)
+                    scene.Disk <- DiskRoom.Of(volume, StoreOptions.Default)
+                    do! scene.Start()
+                    do! setWindow scene
+                    let! busy = scene.Topic("busy", [ "retention.ms", "3600000" ])
+                    let! quiet = scene.Topic("quiet", [])
+
+                    for number in 1..30 do
+                        do! scene.Write(busy, [ string number, $"<{number}>{large}" ])
+                        do! scene.Write(quiet, [ string number, "kept" ])
+
+                    do! scene.Live(hours 72.0, hours 3.0)
+                    do! scene.Expect(false, [ "<1>"; "<15>" ])
+                    let! found = scene.Read quiet
+                    Expect.hasLength found 30 "the quiet records"
+                })
 
         testCase "retained copies never reach the headroom, and a disk that others have mostly filled allows some"
         <| fun () ->
