@@ -21,7 +21,7 @@ type internal StartupFacts = {
     IsRevoked: bool
     /// Whether the cluster's value has changed while this broker waited for a failover.
     IsOvertaken: bool
-    /// Whether the entry is a password, and a command has set the user's current one.
+    /// Whether the entry is a password, and the current one comes from a command or may be newer.
     ReplacesCommand: bool
 }
 

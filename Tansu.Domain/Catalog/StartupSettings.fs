@@ -204,13 +204,23 @@ type StartupSettings(flag: string, first: CatalogState, state: CatalogState) =
         let byBroker = defaultArg (userChanges.TryFind name) []
         let hasExisted = not byBroker.IsEmpty || recorded.ContainsKey local.SettingKey
 
+        // A copy cannot recognize the passwords that were replaced under version 0.5.0.
+        let mayBeOutdated =
+            List.distinct (valuesOf ofSecret) <> [ ofSecret.SettingValue ]
+            && trail
+               |> Seq.takeWhile (fun record -> not (record.Change.Details.Contains lasting.SettingKey))
+               |> Seq.filter _.Change.Details.Contains(local.SettingKey)
+               |> Seq.length
+                >
+                1
+
         decide (if secret.Length = 0 then [] else [ lasting; local ]) {
             Novelty = passwordNovelty byBroker lasting local
             IsPresent = hasPassword
             IsRisky = not (isSetByStart byBroker && isOrderLost lasting local)
             IsRevoked = hasExisted && not (state.Security.Users.ContainsKey name)
             IsOvertaken = Security.user name first.Security <> Security.user name state.Security
-            ReplacesCommand = List.tryLast byBroker = Some false
+            ReplacesCommand = List.tryLast byBroker = Some false || mayBeOutdated
         }
 
     /// The ACLs that have left the flag but still grant access, as after a restore to a time before their deletion.

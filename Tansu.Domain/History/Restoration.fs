@@ -270,7 +270,8 @@ let securityOfCopy (latest: SecurityState) (past: SecurityState) =
                 if Security.isClosed latest || Security.isClosed past then
                     ValueSome true
                 else
-                    chosen.IsClosed
+                    // Otherwise the inherited secret would close the copy of a reopened cluster.
+                    latest.IsClosed
     }
 
 /// Gives a copy its secret. Half comes from the source, so that password fingerprints stay valid. The other half comes

@@ -167,6 +167,23 @@ let tests =
                 let latest = prepared setting |> start setting 1 |> command setting value
                 Expect.equal (setting.ValueIn(copy false latest unsecured |> start setting 1)) value setting.Title
 
+        testCase "a copy of a reopened cluster is open, although it inherits a secret"
+        <| fun () ->
+            let reopened = secure unsecured |> submit broker (security (SetClosed false))
+            Expect.isFalse (Security.isClosed (copy false reopened unsecured).Security) "authentication is required"
+
+        testCase "a copy warns of a password that 0.5.0 may have replaced"
+        <| fun () ->
+            let upgraded =
+                prepared password |> releasedStart 1 |> releasedStart 2 |> start password 2
+
+            let restored = copy false upgraded upgraded
+
+            Expect.equal
+                (fst (startAfter restored password 1 restored))
+                (Some StartupVerdict.ApplyAndWarn)
+                "the verdict"
+
         testCase "an Allow ACL that leaves the file is reported, and 0.5.0 sees no removal"
         <| fun () ->
             let state = prepared allow |> start allow 1
