@@ -121,6 +121,7 @@ let private scenarios = [
             "real_listener", "sends --zookeeper to the container's listener, or fails with the remedy"
             "debezium", "has the variables and paths of Debezium's image"
             "bitnami", "runs Bitnami's init scripts once, and has its client properties"
+            "existing_store", "runs no init script beside an existing store, wherever that is"
         ] -> imageTest name [] "true" $"'{files}/scenarios' {documentedName} {scenario}" [ "passed" ]
 ]
 
