@@ -66,13 +66,13 @@ let private startInfo
 /// Outcome of a program that has ended.
 type Finished = { exitCode: int; output: string; error: string }
 
-/// Runs the program with `command` to its end. Packaging scripts compress for a minute on a slow machine.
+/// Runs the program with `command` to its end. Packaging scripts compress for minutes on a busy machine.
 let runBy command (directory: string) environment arguments =
     task {
         use ended = Process.Start(startInfo command directory environment arguments)
         let output = ended.StandardOutput.ReadToEndAsync()
         let error = ended.StandardError.ReadToEndAsync()
-        do! ended.WaitForExitAsync().WaitAsync(3.0 * patience)
+        do! ended.WaitForExitAsync().WaitAsync(10.0 * patience)
         let! output = output
         let! error = error
 
