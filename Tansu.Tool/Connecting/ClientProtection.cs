@@ -23,6 +23,9 @@ internal sealed class ClientProtection
     /// <summary>The brokers in the properties; null if they name none.</summary>
     public IReadOnlyList<Endpoint>? BootstrapServers { get; private init; }
 
+    /// <summary>The properties themselves, which a pipe yields only once; null for settings from variables.</summary>
+    public ClientProperties? Properties { get; private init; }
+
     /// <summary>Reads the settings of the user.</summary>
     /// <param name="asked">The flags and variables.</param>
     /// <param name="askPassword">Asks for the password of a user; returns null if nobody can be asked.</param>
@@ -56,6 +59,7 @@ internal sealed class ClientProtection
             Login = HasLogin(protocol) ? properties.Login(LoginAsJavaReads(file, bytes, text, overrides)) : null,
             ClientId = properties["client.id"],
             BootstrapServers = properties.BootstrapServers,
+            Properties = properties,
         };
     }
 

@@ -1,4 +1,5 @@
 using Tansu.CommandLine;
+using Tansu.Tool.Connecting;
 using Tansu.Tool.Records;
 
 namespace Tansu.Tool.KafkaTools;
@@ -53,8 +54,9 @@ internal static class ConsoleTools
         }
 
         var formatter = FormatterOf(flags);
-        var use = context.Parse(flags, ConsumeArguments(flags));
-        await using var client = await context.ConnectAsync(flags);
+        var (options, properties) = context.ReadSettings(flags);
+        var use = context.Parse(flags, ConsumeArguments(flags, properties, context));
+        await using var client = await context.ConnectAsync(flags, options: options);
         if (pattern is null)
         {
             await client.CreatedTopicAsync(flags.Require("topic"), context.Stop);
@@ -102,10 +104,20 @@ internal static class ConsoleTools
         return formatter;
     }
 
-    private static string[] ConsumeArguments(ToolFlags flags)
+    private static string[] ConsumeArguments(ToolFlags flags, ClientProperties file, ToolContext context)
     {
         var client = flags.Pairs("consumer-property", "command-property");
-        var reset = Take(client, "auto.offset.reset");
+        var reset = Take(client, "auto.offset.reset") ?? (file["auto.offset.reset"] is "earliest" ? "earliest" : null);
+        var isolation = Take(client, "isolation.level") ?? flags.Find("isolation-level") ?? file["isolation.level"];
+        var group = Take(client, "group.id") ?? flags.Find("group")
+            ?? (flags.Find("partition") is null ? file["group.id"] : null);
+        RequireTaken([], client);
+        if (group is not null && !IsTrue(file["enable.auto.commit"] ?? "true"))
+        {
+            context.Warn($"note: enable.auto.commit is off, so the group {group} and its offsets are not used");
+            group = null;
+        }
+
         var start = (flags.Find("offset") ?? reset) switch
         {
             _ when flags.Has("from-beginning") => "beginning",
@@ -113,16 +125,14 @@ internal static class ConsoleTools
             "latest" or null => "end",
             var offset => offset,
         };
-        string[] arguments =
+        return
         [
             "cat", "consume", $"--topic={flags.Find("topic") ?? "placeholder"}", "--follow", $"--from={start}",
-            $"--isolation={Take(client, "isolation.level") ?? flags.Find("isolation-level") ?? "read_uncommitted"}",
+            $"--isolation={isolation ?? "read_uncommitted"}",
             .. Flag("--count", flags.Number("max-messages") is >= 0 and var most ? $"{most}" : null),
             .. Flag("--partition", flags.Find("partition")),
-            .. Flag("--group", Take(client, "group.id") ?? flags.Find("group")),
+            .. Flag("--group", group),
         ];
-        RequireTaken([], client);
-        return arguments;
     }
 
     private static string[] Flag(string name, string? value) => value is null ? [] : [$"{name}={value}"];

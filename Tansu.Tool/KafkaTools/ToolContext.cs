@@ -59,14 +59,21 @@ internal sealed partial record ToolContext(
         };
     }
 
-    /// <summary>Connects to the cluster that a tool's flags select, and waits for a broker that is starting.</summary>
-    /// <exception cref="KafkaClientException">No broker has responded in time, or one rejects the client.</exception>
-    public async Task<KafkaClient> ConnectAsync(ToolFlags flags, TimeSpan? timeout = null)
+    /// <summary>Reads the cluster and the client properties that a tool's flags select.</summary>
+    public (ClientOptions Options, ClientProperties Properties) ReadSettings(ToolFlags flags)
     {
         var settings = Parse(flags, "topic", "list").settings;
         var overrides = flags.Pairs("command-property", "producer-property", "consumer-property");
         var protection = ClientProtection.OfProperties(settings.Security, [.. overrides]);
-        var client = new KafkaClient(Clients.OptionsOf(settings, Version, protection));
+        return (Clients.OptionsOf(settings, Version, protection), protection.Properties!);
+    }
+
+    /// <summary>Connects to the cluster that a tool's flags select, and waits for a broker that is starting.</summary>
+    /// <exception cref="KafkaClientException">No broker has responded in time, or one rejects the client.</exception>
+    public async Task<KafkaClient> ConnectAsync(
+        ToolFlags flags, TimeSpan? timeout = null, ClientOptions? options = null)
+    {
+        var client = new KafkaClient(options ?? ReadSettings(flags).Options);
         client.OnUnreachableAddress = notice => Warn($"note: {notice}");
         timeout ??= ServersOf(flags) is null ? LocalTimeout : DefaultTimeout;
         var clock = client.Options.TimeProvider;

@@ -17,6 +17,11 @@ let private classes =
         "console-consumer", "consumer.ConsoleConsumer"
     ]
 
+/// Reads the first record of `b` with a properties file that is a pipe, and so can be read only once.
+let private consumeWith (properties: string) =
+    $"console-consumer --topic b --max-messages 1 --timeout-ms 30000 \
+      --command-config <(printf '%%s\\n' auto.offset.reset=earliest {properties})"
+
 /// Commands in their order, each with its exit code and a part of its output.
 let private steps = [
     "topics --create --topic a --partitions 2 --config retention.ms=-1", 0, "Created topic a."
@@ -35,6 +40,11 @@ let private steps = [
     "console-consumer --topic b --group g --from-beginning --max-messages 1 --formatter-property print.key=true",
     0,
     "k\tv"
+    "console-producer --topic b --reader-property parse.key=true --reader-property key.separator=: <<<k:w", 0, ""
+    consumeWith "group.id=h enable.auto.commit=false", 0, "v"
+    consumeWith "group.id=h", 0, "v"
+    consumeWith "group.id=h isolation.level=read_committed", 0, "w"
+    consumeWith "isolation.level=unknown", 1, ""
     "topics --list", 0, "a\nb\n"
 ]
 
