@@ -37,6 +37,11 @@ internal static class KafkaNames
         Matches(name, "*_SERVICE_HOST *_SERVICE_PORT* *_PORT_*_TCP* *_PORT_*_UDP* KAFKA_ENV_* KAFKA_NAME")
         || (Matches(name, "*_PORT") && Matches(value, "tcp://* udp://*"));
 
+    /// <summary>Returns the setting for a variable's name after KAFKA_, where Bitnami's differs from Kafka's.</summary>
+    public static string KeyOf(string name) => name.Split('_') is ["TLS", .. [_, ..] listener, "CLIENT", "AUTH"]
+        ? $"{ListenerSpec.PrefixOf(string.Join('_', listener))}ssl.client.auth"
+        : name;
+
     /// <summary>Whether the setting configures something that Tansu does not have.</summary>
     public static bool IsUnneeded(string key) => Matches(
         key,

@@ -30,7 +30,7 @@ internal sealed class KafkaSettings
                 && name != BrokerFlags.KafkaConfig.Variable
                 && !KafkaNames.IsServiceLink(name, value))
             {
-                var setting = new KafkaSetting(name, name[Prefix.Length..], value);
+                var setting = new KafkaSetting(name, KafkaNames.KeyOf(name[Prefix.Length..]), value);
                 _settings.TryAdd(setting.Key, setting);
             }
         }

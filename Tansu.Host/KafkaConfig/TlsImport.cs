@@ -12,8 +12,7 @@ internal sealed class TlsImport(KafkaSettings settings, ListenerSpec[] listeners
     /// <summary>Sets the TLS flags, and returns the passwords of the keystores and keys.</summary>
     public KeystorePasswords Translate()
     {
-        var (named, mounted) = (Named("keystore"), Mounted("keystore.jks") ?? Mounted("keystore.pem"));
-        var isBitnami = named is null && mounted is not null;
+        var (named, mounted) = (Named("keystore"), MountedStore("keystore"));
         if ((named?.Value ?? mounted?.Value ?? settings.Own(BrokerFlags.TlsCertificate)
             ?? settings.Own(BrokerFlags.TlsSelfSigned)) is null)
         {
@@ -22,8 +21,10 @@ internal sealed class TlsImport(KafkaSettings settings, ListenerSpec[] listeners
         }
 
         settings.Set(BrokerFlags.TlsCertificate, named ?? mounted);
-        settings.Set(BrokerFlags.TlsKey, isBitnami ? Mounted("keystore.key") : null);
-        TranslateClientAuth(isBitnami);
+        settings.Set(BrokerFlags.TlsKey, named is null && mounted is not null ? Mounted("keystore.key") : null);
+
+        // Bitnami's image adds its defaults to variables, but not to a properties file of the user.
+        TranslateClientAuth(isBitnami: mounted is not null && named is null or { IsVariable: true });
         settings.UseShared(listeners, "ssl.protocol");
         if (settings.UseShared(listeners, "ssl.enabled.protocols") is { } only
             && only.Items.Contains("TLSv1.3") && !only.Items.Contains("TLSv1.2"))
@@ -53,8 +54,7 @@ internal sealed class TlsImport(KafkaSettings settings, ListenerSpec[] listeners
         var general = given
             ?? (isBitnami ? new("Bitnami's default of KAFKA_TLS_CLIENT_AUTH", "", "required") : null);
         var auth = withoutSasl.Length == 0 ? null : settings.UseShared(withoutSasl, "ssl.client.auth") ?? general;
-        var truststore = Named("truststore") ?? settings.Use("tls.truststore.file")
-            ?? Mounted("truststore.jks") ?? Mounted("truststore.pem");
+        var truststore = Named("truststore") ?? settings.Use("tls.truststore.file") ?? MountedStore("truststore");
         settings.Set(
             BrokerFlags.TlsPrincipalMappingRules, settings.UseShared(withoutSasl, "ssl.principal.mapping.rules"));
         if (auth is not null && !auth.Value.Equals("none", StringComparison.OrdinalIgnoreCase))
@@ -70,6 +70,12 @@ internal sealed class TlsImport(KafkaSettings settings, ListenerSpec[] listeners
         return settings.Use($"ssl.{store}.filename") is { } file && location is null
             ? new(file.Name, file.Key, Path.Combine(Secrets, file.Value))
             : location;
+    }
+
+    private KafkaSetting? MountedStore(string store)
+    {
+        var (jks, pem) = (Mounted($"{store}.jks"), Mounted($"{store}.pem"));
+        return KafkaNames.Matches(settings.Use("tls.type")?.Value ?? "JKS", "PEM") ? pem ?? jks : jks ?? pem;
     }
 
     private KafkaSetting? Mounted(string name) =>

@@ -122,7 +122,7 @@ let private scenarios = [
             "debezium", "has the variables and paths of Debezium's image"
             "bitnami", "runs Bitnami's init scripts once, and has its client properties"
             "existing_store", "runs no init script beside an existing store, wherever that is"
-        ] -> imageTest name [] "true" $"'{files}/scenarios' {documentedName} {scenario}" [ "passed" ]
+        ] -> imageTest name [ "openssl" ] "true" $"'{files}/scenarios' {documentedName} {scenario}" [ "passed" ]
 ]
 
 let private listeners =

@@ -60,6 +60,7 @@ let private rejected = [
             twoWithSasl, "LISTENER_NAME_A_PLAIN_SASL_JAAS_CONFIG=a-secret"
             twoWithSasl, "OPTS=-Djava.security.auth.login.config=missing.conf"
             twoWithSasl, "CLIENT_USERS=a"
+            withTls, "TLS_SASL_SSL_CLIENT_AUTH=required"
             withTls, "SSL_ENABLED_PROTOCOLS=TLSv1.3"
             withTls, "SSL_CIPHER_SUITES=TLS_AES_256_GCM_SHA384"
             withTls, "LISTENER_NAME_SASL__SSL_SSL_CLIENT_AUTH=required"
@@ -160,6 +161,31 @@ let tests =
             let options = "username=\"b\" password=\"c\" user_a=\"x y;\""
             let found = import (jaas "A" options :: jaas "B__C" options :: twoWithSasl)
             Expect.sequenceEqual (passwords found) (Map [ "a", "x y;" ]) "users"
+
+        testCase "Bitnami's variables choose the keystore, and whether clients need a certificate"
+        <| fun () ->
+            use scratch = new Scratch()
+            IO.Directory.CreateDirectory $"{scratch.Path}/certs" |> ignore
+            let jks = save scratch "certs/kafka.keystore.jks" ""
+            let pem = save scratch "certs/kafka.keystore.pem" ""
+            let file = save scratch "own.properties" $"ssl.keystore.location={jks}"
+
+            for given, keystore, isRequired in
+                [
+                    "TLS_TYPE=JKS", jks, true
+                    "TLS_TYPE=PEM", pem, true
+                    $"CFG_SSL_KEYSTORE_LOCATION={jks}", jks, true
+                    $"CONFIG={file}", jks, false
+                    "TLS_CLIENT_AUTH=none", jks, false
+                    "TLS_SSL_CLIENT_AUTH=none", jks, false
+                    "TLS_CLIENT_AUTH=none TLS_SSL_CLIENT_AUTH=required", jks, true
+                ] do
+                let found =
+                    (import (kafka $"CFG_LISTENERS=SSL://:1 MOUNTED_CONF_DIR={scratch.Path} {given}")).Variables
+
+                let expected = if isRequired then true, "required" else false, null
+                Expect.equal found["TLS_CERTIFICATE"] keystore given
+                Expect.equal (found.TryGetValue "TLS_CLIENT_AUTH") expected given
 
         testCase "security settings that have no effect in Kafka cause warnings, and create no users"
         <| fun () ->
