@@ -220,7 +220,7 @@ let private withJavaCatalog (test: Scratch -> FlaggedBroker -> string -> unit) (
     test scratch broker $"http://127.0.0.1:{port}"
 
 /// Does a table's upkeep without any history, which a broker does not allow.
-let private expire (scratch: Scratch) (url: string) (topic: string) =
+let private expire (scratch: Scratch) (url: string) (topic: string) (isUpsert: bool) =
     let catalog, none =
         Tansu.Lake.Catalogs.RestCatalogSettings(Uri url), Threading.CancellationToken.None
 
@@ -228,7 +228,7 @@ let private expire (scratch: Scratch) (url: string) (topic: string) =
         LakeConnection.Open($"file://{scratch.Path}/tansu", [], catalog, Tansu.Adapters.Stores.StoreOptions.Default)
 
     let settings =
-        TableSettings(topic, Guid.Empty, TableFormat.Iceberg, History = TimeSpan.Zero)
+        TableSettings(topic, Guid.Empty, TableFormat.Iceberg, History = TimeSpan.Zero, IsUpsert = isUpsert)
 
     until "the upkeep" (fun () ->
         let opening =
@@ -252,7 +252,7 @@ let private javaCatalog (scratch: Scratch) broker (url: string) =
     for value in [ "a"; "b"; "c" ] do
         feed broker "t" [ "k", value; null, "dead" ]
 
-    expire scratch url "t"
+    expire scratch url "t" true
     Expect.equal (countOf "snapshots", countOf "partition-specs") (1, 1) "snapshots and specs"
     Expect.isNonEmpty (Directory.GetFiles $"{scratch.Path}/tansu_dead_letters/t/data") "the dead letters"
 
@@ -352,7 +352,7 @@ let private trino (scratch: Scratch) broker (url: string) =
                     trino.Run $"SELECT count(value) FROM {catalog}.tansu.{mode}"
 
                 let before = countIn "java"
-                expire scratch url mode
+                expire scratch url mode (mode = "upsert")
                 Expect.equal (countIn "broker") before "after the upkeep, by the broker's catalog"
 
             let configs =
