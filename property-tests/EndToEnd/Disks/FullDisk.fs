@@ -237,7 +237,8 @@ let private wayOut (deletion: string) =
     testCase $"after producers have filled the disk, `{deletion}` makes room" (fun () ->
         use scene = new Scene([])
         Expect.isTrue (let taken = scene.SendUpTo 200 in taken > 120 && taken < 200) $"most is used: {scene.Log}"
-        until "the second warning" (fun () -> scene.Log.Contains "the store is full")
+        // A record can also be rejected while the broker is still making room, which may then succeed.
+        until "the second warning" (fun () -> not (scene.Send("junk", 0)) && scene.Log.Contains "the store is full")
         Expect.isMatch scene.Log "(?s)WRN.* low space.*WRN.* the store is full" "the warnings"
         scene.Run deletion |> ignore
         scene.ExpectRoom 12L)
