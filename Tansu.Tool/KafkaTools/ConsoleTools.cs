@@ -55,7 +55,9 @@ internal static class ConsoleTools
 
         var formatter = FormatterOf(flags);
         var (options, properties) = context.ReadSettings(flags);
-        var use = context.Parse(flags, ConsumeArguments(flags, properties, context));
+        var overrides = flags.Pairs("consumer-property", "command-property");
+        var commits = IsTrue(Take(overrides, "enable.auto.commit") ?? properties["enable.auto.commit"] ?? "true");
+        var use = context.Parse(flags, ConsumeArguments(flags, overrides, properties, context));
         await using var client = await context.ConnectAsync(flags, options: options);
         if (pattern is null)
         {
@@ -69,6 +71,7 @@ internal static class ConsoleTools
         var task = ((ClientTask.ConsumeRecords)use.task).Item;
         var consumer = new ConsumeCommand(client, task, decoder: null, context.Output, context.Errors)
         {
+            Commits = commits,
             Formatter = (batch, record, output) =>
             {
                 formatter.Print(batch, record, output);
@@ -104,20 +107,15 @@ internal static class ConsoleTools
         return formatter;
     }
 
-    private static string[] ConsumeArguments(ToolFlags flags, ClientProperties file, ToolContext context)
+    private static string[] ConsumeArguments(
+        ToolFlags flags, Dictionary<string, string> client, ClientProperties file, ToolContext context)
     {
-        var client = flags.Pairs("consumer-property", "command-property");
-        var reset = Take(client, "auto.offset.reset") ?? (file["auto.offset.reset"] is "earliest" ? "earliest" : null);
+        // As in Kafka, the file does not affect a position that the flags select.
+        var seeks = flags.Has("partition") || flags.Has("offset");
+        var reset = Take(client, "auto.offset.reset") ?? (seeks ? null : ResetOf(file, context));
         var isolation = Take(client, "isolation.level") ?? flags.Find("isolation-level") ?? file["isolation.level"];
-        var group = Take(client, "group.id") ?? flags.Find("group")
-            ?? (flags.Find("partition") is null ? file["group.id"] : null);
+        var group = Take(client, "group.id") ?? flags.Find("group") ?? (seeks ? null : GroupOf(file, context));
         RequireTaken([], client);
-        if (group is not null && !IsTrue(file["enable.auto.commit"] ?? "true"))
-        {
-            context.Warn($"note: enable.auto.commit is off, so the group {group} and its offsets are not used");
-            group = null;
-        }
-
         var start = (flags.Find("offset") ?? reset) switch
         {
             _ when flags.Has("from-beginning") => "beginning",
@@ -133,6 +131,31 @@ internal static class ConsoleTools
             .. Flag("--partition", flags.Find("partition")),
             .. Flag("--group", group),
         ];
+    }
+
+    private static string? ResetOf(ClientProperties file, ToolContext context)
+    {
+        var reset = file["auto.offset.reset"];
+        if (reset is null or "earliest" or "latest")
+        {
+            return reset;
+        }
+
+        context.Warn("note: the file's auto.offset.reset is ignored, because only earliest and latest are supported");
+        return null;
+    }
+
+    private static string? GroupOf(ClientProperties file, ToolContext context)
+    {
+        var (group, assignors) = (file["group.id"], file["partition.assignment.strategy"]);
+        if (group is null || assignors is null || assignors.Contains("range", StringComparison.OrdinalIgnoreCase))
+        {
+            return group;
+        }
+
+        // The group's other members would have no assignor in common with this one.
+        context.Warn("note: the file's group.id is ignored, because partition.assignment.strategy lacks RangeAssignor");
+        return null;
     }
 
     private static string[] Flag(string name, string? value) => value is null ? [] : [$"{name}={value}"];

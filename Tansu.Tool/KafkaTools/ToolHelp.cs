@@ -96,7 +96,8 @@ internal static class ToolHelp
                                                null.literal, key.deserializer, value.deserializer,
                                                headers.deserializer
               --command-property NAME=VALUE    Also --consumer-property: group.id, auto.offset.reset,
-                                               isolation.level, client.id, security.*, ssl.*, sasl.*
+                                               enable.auto.commit, isolation.level, client.id,
+                                               security.*, ssl.*, sasl.*
             """,
         "kafka-broker-api-versions" => Cluster,
         "kafka-cluster" => $"cluster-id {Cluster}",

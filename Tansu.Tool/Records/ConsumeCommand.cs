@@ -26,6 +26,9 @@ internal sealed class ConsumeCommand(
     /// <summary>Prints each record, instead of the task's format.</summary>
     public Action<FetchedBatch, Record, OutputBuffer>? Formatter { get; init; }
 
+    /// <summary>Whether a member of a group commits. If not, it still starts at the group's offsets.</summary>
+    public bool Commits { get; init; } = true;
+
     /// <summary>Whether the task's number of records has been printed.</summary>
     public bool IsDone => _left == 0;
 
@@ -177,7 +180,7 @@ internal sealed class ConsumeCommand(
 
     private async Task CommitAsync(ClassicMember member, CancellationToken cancellationToken)
     {
-        if (_toCommit.Count > 0 && await member.CommitAsync(_toCommit, cancellationToken))
+        if (Commits && _toCommit.Count > 0 && await member.CommitAsync(_toCommit, cancellationToken))
         {
             _toCommit.Clear();
         }

@@ -43,6 +43,8 @@ let private steps = [
     "console-producer --topic b --reader-property parse.key=true --reader-property key.separator=: <<<k:w", 0, ""
     consumeWith "group.id=h enable.auto.commit=false", 0, "v"
     consumeWith "group.id=h", 0, "v"
+    consumeWith "enable.auto.commit=false" + " --group h", 0, "w"
+    consumeWith "group.id=h" + " --command-property enable.auto.commit=false", 0, "w"
     consumeWith "group.id=h isolation.level=read_committed", 0, "w"
     consumeWith "isolation.level=unknown", 1, ""
     "topics --list", 0, "a\nb\n"
@@ -77,6 +79,33 @@ let tests =
             for (line, exitCode, part), (ended, output) in List.zip steps own.Value do
                 Expect.equal ended exitCode line
                 Expect.stringContains output part line
+
+        testCase "the console consumer skips the parts of a properties file that cannot apply"
+        <| fun () ->
+            use scratch = new Scratch()
+            use broker = start scratch
+
+            let tool (line: string) =
+                let command =
+                    $"""exec "$@" kafka-tool kafka-{line} --bootstrap-server {broker.Bootstrap}"""
+
+                (runBy [ "bash"; "-c"; command; "tool" ] scratch.Path [] tansu).Result
+
+            Expect.equal (tool "topics --create --topic b --partitions 1").exitCode 0 "created"
+            Expect.equal (tool "console-producer --topic b < <(seq 3)").exitCode 0 "produced"
+
+            for properties, flags, output, note in
+                [
+                    "group.id=h", "", "1", ""
+                    "group.id=h", "--offset 2", "3", ""
+                    "group.id=h", "--partition 0 --timeout-ms 1000", "", "total of 0"
+                    "group.id=h partition.assignment.strategy=cooperative-sticky", "", "1", "group.id is ignored"
+                    "auto.offset.reset=none", "--from-beginning", "1", "auto.offset.reset is ignored"
+                    "group.id=h", "", "2", ""
+                ] do
+                let ended = tool $"{consumeWith properties} {flags}"
+                Expect.equal (ended.exitCode, ended.output.Trim()) (0, output) $"{properties} {flags}: {ended.error}"
+                Expect.stringContains ended.error note properties
 
         testCase "the front ends have the output and the exit codes of the real tools"
         <| fun () ->
