@@ -10,8 +10,10 @@ let private mostOwnMemory = 6_000_000
 
 let private arguments (scratch: Scratch) = [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; scratch.Store ]
 
+/// Each variable takes about 1 kB, and other tests add hundreds to this process, so the broker inherits none.
 let private startNative (scratch: Scratch) =
-    RealBroker.Start(scratch.Path, arguments scratch, command = [ Native.program.Value ])
+    let command = [ "env"; "-i"; "METRICS_LISTENER_URL=none"; Native.program.Value ]
+    RealBroker.Start(scratch.Path, arguments scratch, command = command)
 
 let tests =
     testList "what it costs" [
@@ -19,5 +21,5 @@ let tests =
         <| fun () ->
             use scratch = new Scratch()
             use broker = startNative scratch
-            Expect.isLessThanOrEqual (broker.StatusKiB "RssAnon" * 1024) mostOwnMemory "resident anonymous memory"
+            Expect.isLessThanOrEqual (broker.StatusKiB "RssAnon" * 1024) mostOwnMemory $"anonymous memory; {broker.Log}"
     ]
