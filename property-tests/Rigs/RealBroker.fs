@@ -66,18 +66,22 @@ let private startInfo
 /// Outcome of a program that has ended.
 type Finished = { exitCode: int; output: string; error: string }
 
-/// Runs the program with `command` to its end. Packaging scripts compress for minutes on a busy machine.
-let runBy command (directory: string) environment arguments =
+/// Runs the program with `command` to its end, which must come within `limit`.
+let runWithin (limit: TimeSpan) command (directory: string) environment arguments =
     task {
         use ended = Process.Start(startInfo command directory environment arguments)
         let output = ended.StandardOutput.ReadToEndAsync()
         let error = ended.StandardError.ReadToEndAsync()
-        do! ended.WaitForExitAsync().WaitAsync(10.0 * patience)
+        do! ended.WaitForExitAsync().WaitAsync limit
         let! output = output
         let! error = error
 
         return { exitCode = ended.ExitCode; output = output; error = error }
     }
+
+/// Runs the program with `command` to its end.
+let runBy command directory environment arguments =
+    runWithin (3.0 * patience) command directory environment arguments
 
 /// Runs the program to its end.
 let run (directory: string) environment arguments =

@@ -44,10 +44,14 @@ let kafkaImage (processor: string) =
 let deb (processor: string) =
     $"tansu_{version}_{architecture processor}.deb"
 
+/// Packaging scripts compress for minutes on a busy machine.
+let private runLong command directory environment arguments =
+    (runWithin (10.0 * patience) command directory environment arguments).Result
+
 /// Runs commands in a bash that `launcher` starts. Fails if one of them does, and otherwise returns their output.
 let bashBy (launcher: string list) (directory: string) environment (commands: string) =
     let ended =
-        (runBy (launcher @ [ "bash"; "-euo"; "pipefail"; "-c"; commands ]) directory environment []).Result
+        runLong (launcher @ [ "bash"; "-euo"; "pipefail"; "-c"; commands ]) directory environment []
 
     Expect.equal ended.exitCode 0 $"{commands} said: {ended.output}{ended.error}"
     ended.output.TrimEnd()
@@ -73,7 +77,7 @@ let clone (scratch: Scratch) =
 /// Runs ./publish in the clone. The C compiler of the other processor finds no library, so nothing is compiled.
 let publish (scratch: Scratch) (arguments: string list) =
     let path = Launching.pathWith scratch $"{crossPrefix}gcc" "exit 1"
-    (runBy [ Path.Combine(scratch.Path, "clone", "publish") ] scratch.Path [ "PATH", path ] arguments).Result
+    runLong [ Path.Combine(scratch.Path, "clone", "publish") ] scratch.Path [ "PATH", path ] arguments
 
 /// Folder with the packages, and the output of ./publish. An earlier run has left files for the other processor.
 let made =
