@@ -11,14 +11,10 @@ internal sealed class RangeSet(ReadPrice price, long memoryBytes)
     /// <summary>The unused memory; negative after an oversized first piece.</summary>
     public long LeftBytes { get; set; } = memoryBytes;
 
-    /// <summary>The request that some bytes would join; null if they need their own.</summary>
-    public PlannedRange? NeighbourOf(ByteRange bytes) =>
-        _latest.TryGetValue(bytes.Source, out var range) && AreClose(range.Bytes, bytes) ? range : null;
-
     /// <summary>Adds a piece if it fits or is forced.</summary>
     public bool TryAdd(ReadPiece piece, ByteRange bytes, bool isForced)
     {
-        var range = NeighbourOf(bytes);
+        var range = _latest.TryGetValue(bytes.Source, out var latest) && AreClose(latest.Bytes, bytes) ? latest : null;
         var union = range?.Bytes.Union(bytes) ?? bytes;
         var cost = union.Length - (range?.Bytes.Length ?? 0) + ReadPiece.OverheadBytes;
         if (!isForced && (cost > LeftBytes || (range is null && Count == price.MaxRequests)))

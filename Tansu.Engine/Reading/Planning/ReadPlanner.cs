@@ -9,13 +9,13 @@ internal delegate long? LocateBytes(Chunk chunk, ByteRange bytes);
 
 /// <summary>Chooses the chunks of a response, and the requests for them. Uses no clock and no I/O.</summary>
 /// <remarks>
-/// An object holds a little of many partitions. Filling a response partition by partition would read every object again
-/// for each response, so the planner takes chunks in the order of the store instead.
+/// The first partition and the records in memory follow the request's order (KIP-74). An object holds a little of many
+/// partitions, so the other chunks follow the store's order. Otherwise each response would read every object again.
 /// </remarks>
 internal sealed class ReadPlanner
 {
-    /// <summary>Every fourth request starts from the fetch's first partition, so that new records get a turn.</summary>
-    private const int RequestsPerTurn = 4;
+    /// <summary>A partition is starved if it has got less than one part in this many of the average.</summary>
+    private const int StarvedShare = 4;
 
     /// <summary>Reading ahead covers at most this many responses.</summary>
     private const int MaxResponsesAhead = 32;
@@ -32,9 +32,9 @@ internal sealed class ReadPlanner
     private readonly ReadPrice _price;
     private readonly LocateBytes _locate;
     private RangeSet _ranges;
-    private long _responseBytes;
+    private long _responseLeftBytes;
     private long _growthBytes;
-    private int _chunksAheadLeft;
+    private int _chunksAheadLeft = int.MaxValue;
     private bool _isFull;
 
     private ReadPlanner(ReadLimits limits, ReadPrice price, LocateBytes locate)
@@ -43,7 +43,10 @@ internal sealed class ReadPlanner
         _price = price;
         _locate = locate;
         _ranges = new RangeSet(price, limits.MemoryBytes);
+        _responseLeftBytes = limits.MaxBytes;
     }
+
+    private long FreeBytes => Math.Min(_responseLeftBytes, _ranges.LeftBytes);
 
     /// <summary>Plans a response. Only its first piece may exceed the limit on memory.</summary>
     /// <param name="wanted">The partitions in the order of the fetch.</param>
@@ -56,94 +59,105 @@ internal sealed class ReadPlanner
 
     private ReadPlan Plan(IReadOnlyList<WantedChunks> wanted)
     {
-        // Records that were read ahead go first, since that frees their memory. Cached records must not displace an
-        // earlier partition, or a busy topic would starve it.
-        var mayTakeCached = true;
+        var minSlicedBytes = _limits.IsBehind ? _price.MinSlicedChunkBytes : int.MaxValue;
         for (var number = 0; number < wanted.Count; number++)
         {
-            var lane = new Lane(number, wanted[number], _limits.IsBehind ? _price.MinSlicedChunkBytes : int.MaxValue);
-            _lanes.Add(lane);
-            while (!_isFull && lane.IsOpen
-                && _locate(lane.Chunk, lane.Start) is { } held && (held > 0 || mayTakeCached))
+            _lanes.Add(new Lane(number, wanted[number], minSlicedBytes));
+        }
+
+        if (_lanes.Find(static lane => lane.IsOpen) is { } first)
+        {
+            Take(first);
+        }
+
+        // Cached records are new, and must not wait for a backlog. Nor may a busy topic displace the backlog.
+        TakeFromMemory(isCached: true, keptBytes: FreeBytes / 2);
+        TakeFromMemory(isCached: false, keptBytes: 0);
+        Share(Take);
+        var ranges = _ranges.Finish();
+        var memoryBytes = _limits.MemoryBytes - _ranges.LeftBytes + _growthBytes;
+        return new ReadPlan(_pieces, ranges, _limits.AheadBytes > 0 ? PlanAhead() : [], memoryBytes);
+    }
+
+    /// <summary>Takes chunks from the cache, or else from the read-ahead buffer, in the request's order.</summary>
+    private void TakeFromMemory(bool isCached, long keptBytes)
+    {
+        foreach (var lane in _lanes)
+        {
+            while (!_isFull && lane.IsOpen && FreeBytes > keptBytes
+                && _locate(lane.Chunk, lane.Start) is { } held && (held == 0) == isCached)
             {
                 Take(lane);
             }
-
-            mayTakeCached &= !lane.IsOpen;
         }
-
-        Sweep(Take);
-        var ranges = _ranges.Finish();
-        var memoryBytes = _limits.MemoryBytes - _ranges.LeftBytes + _growthBytes;
-        var readsAhead = _limits.AheadBytes > 0 || IsFirstPassedOver();
-        return new ReadPlan(_pieces, ranges, readsAhead ? PlanAhead() : [], memoryBytes);
     }
 
-    /// <summary>Whether buffered records have displaced the first partition, which needs a request.</summary>
-    private bool IsFirstPassedOver() => _pieces.Count > 0
-        && _limits.AtLeastOneBatch
-        && !_pieces.Exists(static piece => piece.Partition == 0)
-        && _lanes[0] is { HasChunk: true, IsAtFirst: true } first
-        && _locate(first.Chunk, first.Rest) is null;
-
-    /// <summary>Visits the open partitions' chunks, oldest first, until the plan is full.</summary>
-    private void Sweep(Action<Lane> take)
+    /// <summary>
+    /// Fills half of the plan in the store's order, which starves partitions whose records are newer or sparse. Those
+    /// get their turn before the rest is filled.
+    /// </summary>
+    private void Share(Action<Lane> take)
     {
-        var oldest = new PriorityQueue<Lane, Lane>(ByAge);
-        var fromFirst = new PriorityQueue<Lane, Lane>(ByAge);
-        foreach (var lane in _lanes.FindAll(static lane => lane.IsOpen))
+        var openCount = _lanes.Count(static lane => lane.IsOpen);
+        var averageBytes = Sweep(static _ => true, take, FreeBytes / 2) / Math.Max(1, openCount);
+        var minBytes = averageBytes / StarvedShare;
+
+        // Starved partitions first advance together, so that they share their requests.
+        var starved = _lanes.Where(lane => lane.IsOpen && lane.PlannedBytes < minBytes).ToHashSet();
+        Sweep(starved.Contains, take, Math.Min(averageBytes * starved.Count, FreeBytes / 2));
+        Sweep(lane => lane.PlannedBytes + lane.Rest.Length <= minBytes, take, long.MaxValue);
+        while (!_isFull && _lanes.Exists(static lane => lane.IsOpen))
         {
-            var isOlder = fromFirst.Count > 0 && ByAge.Compare(lane, fromFirst.Peek()) < 0;
-            (isOlder ? oldest : fromFirst).Enqueue(lane, lane);
+            Sweep(static _ => true, take, long.MaxValue);
+        }
+    }
+
+    /// <summary>
+    /// Visits the chunks of the chosen partitions, oldest first, and returns the bytes that they take. Leaves half of
+    /// the remaining requests and chunks to later sweeps.
+    /// </summary>
+    private long Sweep(Func<Lane, bool> isChosen, Action<Lane> take, long maxBytes)
+    {
+        var freeBytes = FreeBytes;
+        var maxRequests = (_ranges.Count + _price.MaxRequests) / 2;
+        var keptChunks = _chunksAheadLeft / 2;
+        var oldest = new PriorityQueue<Lane, Lane>(_lanes.Where(IsDue).Select(static lane => (lane, lane)), ByAge);
+        while (!_isFull
+            && freeBytes - FreeBytes < maxBytes
+            && _ranges.Count <= maxRequests
+            && _chunksAheadLeft > keptChunks
+            && oldest.TryDequeue(out var next, out _))
+        {
+            take(next);
+            if (IsDue(next))
+            {
+                oldest.Enqueue(next, next);
+            }
         }
 
-        var queue = fromFirst;
-        while (!_isFull && oldest.Count + fromFirst.Count > 0)
-        {
-            if (fromFirst.Count > 0 && (oldest.Count == 0 || ByAge.Compare(oldest.Peek(), fromFirst.Peek()) > 0))
-            {
-                oldest.EnqueueRange(fromFirst.UnorderedItems);
-                fromFirst.Clear();
-            }
+        return freeBytes - FreeBytes;
 
-            if (fromFirst.Count == 0)
-            {
-                queue = oldest;
-            }
-            else if (_ranges.NeighbourOf(queue.Peek().Rest) is null)
-            {
-                queue = _ranges.Count % RequestsPerTurn == 0 ? fromFirst : oldest;
-            }
-
-            var lane = queue.Dequeue();
-            take(lane);
-            if (lane.IsOpen)
-            {
-                queue.Enqueue(lane, lane);
-            }
-        }
+        bool IsDue(Lane lane) => !_isFull && lane.IsOpen && isChosen(lane);
     }
 
     /// <summary>Adds a partition's next chunk to the response, or else closes the partition or the plan.</summary>
     private void Take(Lane lane)
     {
         var isForced = _limits.AtLeastOneBatch && _pieces.Count == 0;
-        var freeBytes = Math.Min(_limits.MaxBytes - _responseBytes, _ranges.LeftBytes);
-        var maxBytes = (int)Math.Clamp(freeBytes, 0, lane.LeftBytes);
+        var maxBytes = (int)Math.Clamp(FreeBytes, 0, lane.LeftBytes);
         var fits = lane.WantedBytes <= maxBytes;
 
         // A lagging consumer's next fetch reads the chunk anyway, so a small part of it is not worth a request.
         var minBytes = _limits.IsBehind ? Math.Min(lane.Wanted.MaxBytes, _limits.MaxBytes) / 2 : 0;
-        var mayGrow = isForced || (_limits.AtLeastOneBatch && lane is { Number: 0, IsAtFirst: true });
-        var isTooSmall = maxBytes <= minBytes || (!mayGrow && maxBytes < lane.Cursor?.BatchBytes);
+        var isTooSmall = maxBytes <= minBytes || maxBytes < lane.Cursor?.BatchBytes;
         if (!isForced && !fits && isTooSmall)
         {
-            _isFull = freeBytes <= minBytes;
+            _isFull = FreeBytes <= minBytes;
             lane.Close();
             return;
         }
 
-        var piece = lane.NextPiece(maxBytes, mayGrow);
+        var piece = lane.NextPiece(maxBytes, mayGrow: isForced);
         var bytes = lane.Rest with { Length = piece.Length };
         var servedBytes = Math.Min(lane.WantedBytes, maxBytes);
         if (_locate(lane.Chunk, bytes) is { } held)
@@ -169,7 +183,7 @@ internal sealed class ReadPlanner
         }
 
         _pieces.Add(piece);
-        _responseBytes += servedBytes;
+        _responseLeftBytes -= servedBytes;
         _growthBytes += piece is { MayGrow: true, Cursor.BatchBytes: 0 } ? lane.Rest.Length - piece.Length : 0;
         if (fits || (piece.Cursor is not null && piece.Length == lane.Rest.Length))
         {
@@ -184,9 +198,11 @@ internal sealed class ReadPlanner
 
     private List<PlannedRange> PlanAhead()
     {
-        var usefulBytes = Math.Max(MaxResponsesAhead * _responseBytes, 2L * _price.MaxRangeBytes);
+        var responseBytes = _limits.MaxBytes - _responseLeftBytes;
+        var usefulBytes = Math.Max(MaxResponsesAhead * responseBytes, 2L * _price.MaxRangeBytes);
         var aheadBytes = Math.Min(_limits.AheadBytes, usefulBytes);
         _ranges = new RangeSet(_price, aheadBytes);
+        _responseLeftBytes = long.MaxValue;
         _chunksAheadLeft = MinChunksAhead + (2 * _pieces.Count);
         _isFull = false;
         foreach (var lane in _lanes)
@@ -198,16 +214,10 @@ internal sealed class ReadPlanner
             }
         }
 
-        // A faster consumer of the other partitions can keep the window full, which would starve the first one.
-        if (_isFull && IsFirstPassedOver())
-        {
-            _ranges.TryAdd(_lanes[0].NextPiece(int.MaxValue, mayGrow: false), _lanes[0].Rest, isForced: true);
-        }
-
         // Topping up in small steps would split ranges that fit into one request.
         if (_ranges.LeftBytes >= aheadBytes / 4)
         {
-            Sweep(TakeAhead);
+            Share(TakeAhead);
         }
 
         return _ranges.Finish();
@@ -249,6 +259,9 @@ internal sealed class ReadPlanner
 
         public long LeftBytes { get; private set; }
 
+        /// <summary>The partition's bytes in the response, or after <see cref="Reopen"/> those read ahead.</summary>
+        public long PlannedBytes { get; private set; }
+
         /// <summary>Whether the partition has a next chunk and wants it.</summary>
         public bool IsOpen { get; private set; }
 
@@ -257,10 +270,6 @@ internal sealed class ReadPlanner
 
         /// <summary>The length of <see cref="Rest"/> if the response requests all of it; otherwise null.</summary>
         public long? RequestedBytes { get; set; }
-
-        public bool HasChunk => _index < Wanted.Chunks.Count && Wanted.Chunks[_index].BaseOffset < Wanted.EndOffset;
-
-        public bool IsAtFirst => _index == Wanted.First;
 
         public Chunk Chunk { get; private set; }
 
@@ -300,6 +309,7 @@ internal sealed class ReadPlanner
         public void Advance(long bytes)
         {
             LeftBytes -= bytes;
+            PlannedBytes += bytes;
             ServedBytes = 0;
             RequestedBytes = null;
             MoveTo(_index + 1);
@@ -311,17 +321,18 @@ internal sealed class ReadPlanner
         public void Reopen(long bytes)
         {
             LeftBytes = bytes;
+            PlannedBytes = 0;
             MoveTo(_index);
         }
 
         private void MoveTo(int index)
         {
             _index = index;
-            IsOpen = HasChunk;
+            IsOpen = index < Wanted.Chunks.Count && Wanted.Chunks[index].BaseOffset < Wanted.EndOffset;
             if (IsOpen)
             {
                 Chunk = Wanted.Chunks[index];
-                var cursor = IsAtFirst ? Wanted.Cursor : ChunkCursor.Start;
+                var cursor = index == Wanted.First ? Wanted.Cursor : ChunkCursor.Start;
                 Cursor = Chunk.Length >= _minSlicedBytes ? cursor : null;
                 var skipped = Cursor?.Position ?? 0;
                 var source = CacheKey.Of(Wanted.Shard, Chunk, CacheKey.Whole);

@@ -32,6 +32,10 @@ let private layOut partitions (entries: (int * int) list list) : Chunk[][] =
 
     found |> Array.map _.ToArray()
 
+let private fromStart (partitions: Chunk[][]) =
+    partitions
+    |> Array.map (fun chunks -> WantedChunks(0, chunks, 0, 0L, Int64.MaxValue, 1 <<< 20, null))
+
 /// Plans fetches until all chunks are served, and checks each plan. Served partitions go last, as in a session.
 let private replay
     (partitions: Chunk[][])
@@ -122,21 +126,64 @@ let tests =
         testCase "new records are not starved by the backlog of other partitions" (fun () ->
             let backlog = List.replicate 600 [ 0, 1000; 1, 1000 ]
             let partitions = layOut 3 (backlog @ List.replicate 10 [ 2, 999 ])
-            let second = replay partitions 100_000 0 (fun _ -> false) |> List.item 1
-            Expect.equal (second.Pieces.FindAll(fun piece -> piece.Length = 999).Count) 10 "in the second response")
+            let first = replay partitions 100_000 0 (fun _ -> false) |> List.head
+            Expect.equal (first.Pieces.FindAll(fun piece -> piece.Length = 999).Count) 10 "in the first response")
 
-        testCase "the first partition is requested although another consumer has buffered the others" (fun () ->
+        Check.propertyTimes
+            50
+            "each partition gets a tenth of an equal share, wherever its records are"
+            (fun (seed: int) ->
+                let random = Random(seed + int Check.seed)
+                let count, responseBytes = random.Next(2, 20), 2_000_000
+                let lengths = Array.init count (fun _ -> 100 <<< random.Next 9)
+                let starts = Array.init count (fun _ -> random.Next 3 * 30)
+
+                let entries = [
+                    for entry in 0..89 ->
+                        [
+                            for one in 0 .. count - 1 do
+                                if entry >= starts[one] then
+                                    one, lengths[one]
+                        ]
+                ]
+
+                let partitions = layOut count entries
+
+                let limits =
+                    ReadLimits(responseBytes, true, IsBehind = true, MemoryBytes = 100_000_000L)
+
+                let plan =
+                    ReadPlanner.Plan(fromStart partitions, limits, ReadPrice.Local, (fun _ _ -> Nullable()))
+
+                Seq.init count id
+                |> Seq.forall (fun one ->
+                    let taken = plan.Pieces.FindAll(fun piece -> piece.Partition = one).Count
+
+                    taken = partitions[one].Length
+                    || (taken + 1) * lengths[one] > responseBytes / count / 10))
+
+        testCase "a thin topic is served in the first response of another's backlog" (fun () ->
+            let entry = [ for one in 0..11 -> one, 50_000 ] @ [ 12, 270 ]
+
+            let first =
+                replay (layOut 13 (List.replicate 120 entry)) (8 <<< 20) 0 (fun _ -> false)
+                |> List.head
+
+            Expect.equal (first.Pieces.FindAll(fun piece -> piece.Partition = 12).Count) 120 "its batches")
+
+        testCase "the first partition and cached records are served although others are buffered" (fun () ->
             let wanted =
-                layOut 2 (List.replicate 600 [ 1, 1000 ] @ [ [ 0, 999 ] ])
-                |> Array.map (fun chunks -> WantedChunks(0, chunks, 0, 0L, Int64.MaxValue, 1 <<< 20, null))
+                fromStart (layOut 3 (List.replicate 600 [ 1, 1000 ] @ [ [ 0, 999 ]; [ 2, 998 ] ]))
+
+            let held = Map [ 1000, 1000L; 998, 0L ]
 
             let locate =
-                LocateBytes(fun chunk _ -> if chunk.Length = 1000 then Nullable 1000L else Nullable())
+                LocateBytes(fun chunk _ -> Option.toNullable (held.TryFind chunk.Length))
 
-            for aheadBytes in [ 0L; 200_000L ] do
-                let limits = ReadLimits(100_000, true, IsBehind = true, AheadBytes = aheadBytes)
-                let plan = ReadPlanner.Plan(wanted, limits, price, locate)
-                Expect.equal [ for range in plan.AheadRanges -> range.Bytes.Length ] [ 999 ] "for the next fetch")
+            let plan =
+                ReadPlanner.Plan(wanted, ReadLimits(100_000, true, IsBehind = true), price, locate)
+
+            Expect.equal (plan.Pieces |> Seq.countBy _.Partition |> List.ofSeq) [ 0, 1; 2, 1; 1, 98 ] "batches")
 
         testCase "reading ahead in one partition grows with its memory" (fun () ->
             let partitions = layOut 1 (List.replicate 50 [ 0, 1 <<< 20 ])
