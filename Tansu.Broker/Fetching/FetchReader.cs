@@ -33,6 +33,9 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
     /// <summary>The length of the requested records, unless the consumer is behind.</summary>
     private long _wantedBytes;
 
+    /// <summary>The length of a chunk that exceeded the granted memory, such as one in an index page; or 0.</summary>
+    private long _oversizedBytes;
+
     /// <summary>
     /// Whether the store did not tell in time what other brokers appended. An offset beyond the known end may then be
     /// valid.
@@ -184,6 +187,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
     {
         long? firstBytes = null;
         var isCached = false;
+        _wantedBytes = 0;
         foreach (var partition in scope.Partitions)
         {
             if (Judge(partition, out var found) != ErrorCode.None || partition.FetchOffset >= EndOf(found.State))
@@ -193,7 +197,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
 
             if (firstBytes is null)
             {
-                firstBytes = FirstChunkBytes(found.State, partition);
+                firstBytes = Math.Max(_oversizedBytes, FirstChunkBytes(found.State, partition));
                 isCached = found.Shard.Reader.IsCached(found.State, partition.FetchOffset);
             }
 
@@ -216,8 +220,10 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
     /// </summary>
     /// <param name="memory">The memory for records; empty for a response without records.</param>
     /// <param name="cancellationToken">Abandons the read.</param>
-    public async ValueTask<FetchResponse> ReadAsync(FetchMemory.Grant memory, CancellationToken cancellationToken)
+    /// <returns>Null if a chunk needs more memory. The next <see cref="Demand"/> includes it.</returns>
+    public async ValueTask<FetchResponse?> ReadAsync(FetchMemory.Grant memory, CancellationToken cancellationToken)
     {
+        var demandedBytes = _oversizedBytes;
         var limits = new ReadLimits((int)Math.Clamp(MaxBytes, 0, memory.ShareBytes), memory.ShareBytes > 0)
         {
             IsBehind = _isBehind || _wantedBytes > memory.ShareBytes,
@@ -225,6 +231,12 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
             AheadBytes = context.Connection.ReadAhead.Open(broker.TimeProvider),
         };
         var data = await ReadAllAsync(limits, memory, cancellationToken);
+        if (_oversizedBytes > demandedBytes)
+        {
+            Lease.Clear();
+            return null;
+        }
+
         var responseBytes = data.Sum(static partition => (long)partition.Records.Length);
         memory.Resize(Math.Max(responseBytes, Lease.OwnBytes));
         context.Connection.ReadAhead.Close(limits.AheadBytes, responseBytes, broker.TimeProvider);
@@ -257,9 +269,14 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
             var executor = new ReadExecutor(readings.ConvertAll(static one => one.Read), limits, Lease)
             {
                 Deadline = deadline?.Token ?? default,
-                OnPlanned = memory.Resize,
+                MaxChunkBytes = Math.Max(memory.HeldBytes, CompactionLimits.Default.MaxChunkBytes),
+                OnPlanned = bytes => memory.Resize(Math.Max(bytes, _oversizedBytes)),
             };
-            await executor.RunAsync(cancellationToken);
+            if (!await TryRunAsync(executor, cancellationToken))
+            {
+                break;
+            }
+
             var failed = readings.FindAll(static one => one.Read.Failure is not null);
             if (!hasCaughtUp && failed.Exists(static one => one.Read.Failure is MissingException))
             {
@@ -286,6 +303,14 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
         }
 
         return data;
+    }
+
+    /// <summary>Reads, unless a chunk needs more memory than was granted.</summary>
+    private async ValueTask<bool> TryRunAsync(ReadExecutor executor, CancellationToken cancellationToken)
+    {
+        await executor.RunAsync(cancellationToken);
+        _oversizedBytes = Math.Max(_oversizedBytes, executor.OversizedBytes);
+        return executor.OversizedBytes == 0;
     }
 
     /// <summary>Responds for the partitions that need no store, and returns the others; null for none.</summary>
@@ -361,7 +386,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
     private long EndOf(Partition state) =>
         request.IsolationLevel == ReadCommitted ? PartitionModule.lastStableOffset(state) : state.HighWatermark;
 
-    /// <summary>The memory for a partition's first batch, whose length is unknown until its chunk is read.</summary>
+    /// <summary>The length of a partition's first chunk, or the usual maximum if only an index page has it.</summary>
     private static long FirstChunkBytes(Partition state, FetchPartition partition)
     {
         if (IsInternal(partition))
@@ -475,7 +500,10 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
             while (isFirst && records.Length == 0 && batches.Length > 0)
             {
                 var limits = new ReadLimits(read.Records.Length, AtLeastOneBatch: true);
-                batches = await shard.Reader.ReadAsync(state, next, EndOf(state), limits, Lease, cancellationToken);
+                var further = new PartitionRead(shard.Reader, state, next, EndOf(state), limits.MaxBytes);
+                var maxChunkBytes = Math.Max(_oversizedBytes, CompactionLimits.Default.MaxChunkBytes);
+                await TryRunAsync(new([further], limits, Lease) { MaxChunkBytes = maxChunkBytes }, cancellationToken);
+                batches = further.Failure is null ? further.Records : throw further.Failure;
                 records = Fillers.Remove(batches, EndOf(state), out next);
             }
 

@@ -109,16 +109,30 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
                 scope.Partitions.ForEach(static partition => partition.Redirect());
             }
 
-            // Hold the memory for reading until the client has taken the reply.
-            var memory = await broker.FetchMemory.GrantAsync(
-                reader.Demand(), MemoryPatience, broker.TimeProvider, context.Stopping, context.ClientGone);
-            context.DisposeAfterReply(memory);
-            context.DisposeAfterReply(reader.Lease);
-            return await reader.ReadAsync(memory, context.ClientGone);
+            return await ReadAsync(context, reader);
         }
         finally
         {
             scope.Leave();
+        }
+    }
+
+    /// <summary>Holds the memory for reading until the client has taken the response.</summary>
+    private async ValueTask<FetchResponse> ReadAsync(RequestContext context, FetchReader reader)
+    {
+        context.DisposeAfterReply(reader.Lease);
+        while (true)
+        {
+            var memory = await broker.FetchMemory.GrantAsync(
+                reader.Demand(), MemoryPatience, broker.TimeProvider, context.Stopping, context.ClientGone);
+            context.DisposeAfterReply(memory);
+            if (await reader.ReadAsync(memory, context.ClientGone) is { } response)
+            {
+                return response;
+            }
+
+            // Waiting for more while holding a part could deadlock.
+            memory.Dispose();
         }
     }
 

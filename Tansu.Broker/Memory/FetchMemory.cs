@@ -127,6 +127,9 @@ internal sealed class FetchMemory(long sharedBytes)
         /// <summary>The memory that the fetch may use. Only its first batch may exceed that.</summary>
         public long ShareBytes => shareBytes;
 
+        /// <summary>The memory that the fetch holds now.</summary>
+        public long HeldBytes => _heldBytes;
+
         /// <summary>Replaces the estimate with the memory that the fetch turns out to use.</summary>
         public void Resize(long bytes)
         {

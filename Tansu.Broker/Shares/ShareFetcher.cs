@@ -317,8 +317,9 @@ internal sealed class ShareFetcher(
         var isSent = false;
         try
         {
+            var (minBytes, allBytes) = await reader.BytesToHoldAsync(maxBytes, cancellationToken);
             memory = await records.FetchMemory.GrantAsync(
-                new FetchDemand(reader.BytesToHold(1), reader.BytesToHold(maxBytes), reader.IsLive),
+                new FetchDemand(minBytes, allBytes, reader.IsLive),
                 _recordCount == 0 ? MemoryPatience : TimeSpan.Zero,
                 broker.TimeProvider,
                 context.Stopping,

@@ -1,4 +1,3 @@
-using System.Buffers;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
@@ -96,7 +95,7 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
         {
             return Reference switch
             {
-                Chunk chunk => CheckRecords(chunk, bytes.Span),
+                Chunk chunk => ChunkCheck.Verify(chunk, bytes.Span),
                 IndexPage { Depth: 0 } page => ChunkCheck.Compare(page, CompactionCodec.DecodePage(bytes)),
                 IndexPage branch => ChunkCheck.Compare(branch, CompactionCodec.DecodeBranch(bytes)),
                 _ => CheckRows(Reference, bytes),
@@ -121,15 +120,5 @@ internal readonly record struct ObjectPiece(int Position, int Length, object Ref
             _ => (object)LedgerCodec.Decode((LedgerPart)reference, bytes),
         };
         return null;
-    }
-
-    private static string? CheckRecords(Chunk chunk, ReadOnlySpan<byte> bytes)
-    {
-        // The check sets offsets in the bytes.
-        var scratch = ArrayPool<byte>.Shared.Rent(bytes.Length);
-        bytes.CopyTo(scratch);
-        var finding = ChunkCheck.Prepare(chunk, scratch.AsSpan(0, bytes.Length));
-        ArrayPool<byte>.Shared.Return(scratch);
-        return finding;
     }
 }

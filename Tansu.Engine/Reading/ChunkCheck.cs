@@ -14,6 +14,19 @@ internal static class ChunkCheck
     /// <returns>The finding if the bytes are damaged; otherwise null.</returns>
     public static string? Prepare(Chunk chunk, Span<byte> bytes, int leaderEpoch = BatchOffsets.LeaderEpoch)
     {
+        var finding = Verify(chunk, bytes);
+        if (finding is null)
+        {
+            BatchOffsets.Place(bytes, chunk.BaseOffset, chunk.MaxTimestampMs, leaderEpoch, chunk.Source.IsSegment);
+        }
+
+        return finding;
+    }
+
+    /// <summary>Checks the batches of a chunk without changing them.</summary>
+    /// <returns>The finding if the bytes are corrupt; otherwise null.</returns>
+    public static string? Verify(Chunk chunk, ReadOnlySpan<byte> bytes)
+    {
         var next = chunk.BaseOffset;
         for (var position = 0; position < bytes.Length;)
         {
@@ -23,7 +36,7 @@ internal static class ChunkCheck
                 return $"no complete batch begins at byte {chunk.Position + position}";
             }
 
-            if (PrepareBatch(chunk, header, rest, position, ref next, leaderEpoch) is { } finding)
+            if (VerifyBatch(chunk, header, rest, position, ref next) is { } finding)
             {
                 return finding;
             }
@@ -34,9 +47,21 @@ internal static class ChunkCheck
         return next == chunk.LastOffset + 1 ? null : $"the batches end at offset {next - 1}";
     }
 
-    /// <summary>Does the same for the batch at a position in a chunk, and advances the expected offset.</summary>
+    /// <summary>Checks and prepares the batch at a position in a chunk, and advances the expected offset.</summary>
     public static string? PrepareBatch(
         Chunk chunk, in RecordBatchHeader header, Span<byte> bytes, int position, ref long next, int leaderEpoch)
+    {
+        var finding = VerifyBatch(chunk, header, bytes, position, ref next);
+        if (finding is null)
+        {
+            BatchOffsets.PlaceOne(bytes, next - 1 - header.LastOffsetDelta, chunk.MaxTimestampMs, leaderEpoch);
+        }
+
+        return finding;
+    }
+
+    private static string? VerifyBatch(
+        Chunk chunk, in RecordBatchHeader header, ReadOnlySpan<byte> bytes, int position, ref long next)
     {
         if (!header.IsIntact(bytes[..header.TotalLength]))
         {
@@ -50,7 +75,6 @@ internal static class ChunkCheck
             return $"the batch at byte {chunk.Position + position} has the base offset {baseOffset}";
         }
 
-        BatchOffsets.PlaceOne(bytes, baseOffset, chunk.MaxTimestampMs, leaderEpoch);
         next = baseOffset + header.LastOffsetDelta + 1;
         return null;
     }

@@ -90,7 +90,7 @@ public sealed class PartitionRead(RecordsReader reader, Partition state, long of
     /// <summary>Fails the read unless a chunk is intact.</summary>
     internal async Task VerifyAsync(Chunk chunk)
     {
-        using var lease = new RecordLease();
+        using var lease = new RecordLease { IsAdmitted = true };
         try
         {
             await reader.ReadChunkAsync(chunk, lease, CancellationToken.None);

@@ -1,5 +1,6 @@
 using System.Runtime.ExceptionServices;
 using Tansu.Adapters.Stores;
+using Tansu.Domain;
 
 namespace Tansu.Engine.Reading;
 
@@ -31,6 +32,12 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
 
     /// <summary>Receives the memory that the response will need, before any records are requested.</summary>
     public Action<long>? OnPlanned { get; init; }
+
+    /// <summary>The largest chunk for which the caller has memory.</summary>
+    public long MaxChunkBytes { get; init; } = long.MaxValue;
+
+    /// <summary>The length of a chunk above <see cref="MaxChunkBytes"/>, before which the read stopped; or 0.</summary>
+    public int OversizedBytes { get; private set; }
 
     /// <summary>The length of all records so far.</summary>
     public int ResponseBytes { get; private set; }
@@ -68,8 +75,26 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
         };
         await ListAsync(first, rest, cancellationToken);
         var plan = ReadPlanner.Plan(_wanted, rest, reads[0].Reader.PriceFor(limits.IsBehind), reads[0].Reader.Locate);
+        var proofs = GapProofs(plan);
+        var firstBytes = NeedsBatch && plan.Pieces.Count > 0 ? plan.Pieces[0].Chunk.Length : 0;
+        var largestBytes = proofs.Aggregate(firstBytes, static (bytes, proof) => Math.Max(bytes, proof.Chunk.Length));
+        if (largestBytes > MaxChunkBytes)
+        {
+            OversizedBytes = largestBytes;
+            return;
+        }
+
+        try
+        {
+            await lease.AdmitAsync(largestBytes, Deadline.CanBeCanceled ? Deadline : cancellationToken);
+        }
+        catch (OperationCanceledException) when (Deadline.IsCancellationRequested)
+        {
+            return;
+        }
+
+        await ProveGapsAsync(proofs);
         OnPlanned?.Invoke(ResponseBytes + plan.MemoryBytes);
-        await ProveGapsAsync(plan);
         await Task.WhenAll(StartLoads(plan));
         foreach (var piece in plan.Pieces.OrderBy(static piece => piece.Partition))
         {
@@ -129,27 +154,37 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
     }
 
     /// <summary>A page without a checksum may show a gap that does not exist. The chunk before it proves it.</summary>
-    private async ValueTask ProveGapsAsync(ReadPlan plan)
+    private List<(PartitionRead Read, Chunk Chunk)> GapProofs(ReadPlan plan)
     {
-        var proofs = new List<Task>();
-        var bytes = 0L;
+        var proofs = new List<(PartitionRead, Chunk)>();
         foreach (var number in plan.Pieces.Where(IsFirst).Select(static piece => piece.Partition).DefaultIfEmpty())
         {
             var (_, chunks, first, offset, _, _, _) = _wanted[number];
             if (_planned[number].Page is not null && first > 0 && chunks[first].BaseOffset > offset)
             {
-                proofs.Add(_planned[number].VerifyAsync(chunks[first - 1]));
-                bytes += chunks[first - 1].Length;
+                proofs.Add((_planned[number], chunks[first - 1]));
             }
+        }
 
+        return proofs;
+    }
+
+    private async ValueTask ProveGapsAsync(List<(PartitionRead Read, Chunk Chunk)> proofs)
+    {
+        var running = new List<Task>();
+        var bytes = 0L;
+        foreach (var (read, chunk) in proofs)
+        {
+            running.Add(read.VerifyAsync(chunk));
+            bytes += chunk.Length;
             if (bytes >= limits.MemoryBytes)
             {
-                await Task.WhenAll(proofs);
+                await Task.WhenAll(running);
                 bytes = 0;
             }
         }
 
-        await Task.WhenAll(proofs);
+        await Task.WhenAll(running);
     }
 
     private List<Task> StartLoads(ReadPlan plan)

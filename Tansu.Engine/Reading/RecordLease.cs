@@ -11,16 +11,29 @@ public sealed class RecordLease : IDisposable
     /// <summary>Smaller allocations share an array, and larger ones get their own unless they were reserved.</summary>
     private const int MaxPackedBytes = 64 * 1024;
 
+    /// <summary>Chunks up to an entry's usual size fit into the budget of each kind of reader.</summary>
+    private const int MaxOrdinaryChunkBytes = 8 * 1024 * 1024;
+
+    /// <summary>
+    /// Each kind of reader may exceed its own budget by one chunk, so together they could exhaust the process's heap.
+    /// </summary>
+    private static readonly Lazy<ByteBudget> LargeChunks =
+        new(static () => new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 5));
+
     private readonly Lock _lock = new();
     private List<RecordCache.Region>? _regions;
     private List<byte[]>? _arrays;
     private RecordCache? _cache;
     private Memory<byte> _unused;
+    private int _largeBytes;
     private bool _isDisposed;
     private volatile bool _isAbandoned;
 
     /// <summary>The memory of the records that only this lease refers to.</summary>
     public long OwnBytes { get; private set; }
+
+    /// <summary>Whether an enclosing lease has waited for this one's chunk. A second wait could deadlock.</summary>
+    internal bool IsAdmitted { get; init; }
 
     /// <summary>The pool for records outside of the cache. The garbage collector may take its large arrays.</summary>
     internal static RequestArrays Arrays { get; } = new(maxUnusedBytes: 1024 * 1024);
@@ -57,6 +70,27 @@ public sealed class RecordLease : IDisposable
         if (regions is not null)
         {
             _cache!.Release(regions);
+        }
+
+        ReleaseLarge();
+    }
+
+    /// <summary>Waits until there is memory for a chunk, if it is the lease's first very large one.</summary>
+    internal async ValueTask AdmitAsync(int chunkBytes, CancellationToken cancellationToken)
+    {
+        if (chunkBytes <= MaxOrdinaryChunkBytes || _largeBytes > 0 || IsAdmitted)
+        {
+            return;
+        }
+
+        await LargeChunks.Value.HoldAsync(chunkBytes, cancellationToken);
+        lock (_lock)
+        {
+            _largeBytes += chunkBytes;
+            if (_isDisposed)
+            {
+                ReleaseLarge();
+            }
         }
     }
 
@@ -116,6 +150,14 @@ public sealed class RecordLease : IDisposable
                 _regions.Add(region);
                 region.Leases++;
             }
+        }
+    }
+
+    private void ReleaseLarge()
+    {
+        if (Interlocked.Exchange(ref _largeBytes, 0) is > 0 and var bytes)
+        {
+            LargeChunks.Value.Release(bytes);
         }
     }
 

@@ -228,7 +228,7 @@ internal sealed class DeadLetters(
             }
 
             var partition = shard.Partition(key);
-            var read = offset < partition.LogStartOffset
+            var read = offset < partition.LogStartOffset || !await TryHoldChunkAsync(partition, offset)
                 ? default
                 : await shard.Reader.ReadAsync(partition, offset, maxBytes: 1, atLeastOneBatch: true, CancellationToken.None);
             var batch = read.Joined();
@@ -237,6 +237,25 @@ internal sealed class DeadLetters(
                 _readBelow = header.LastOffset + 1;
                 _records = batch.Length <= _maxBytes ? Open(batch, header.Codec) : null;
             }
+        }
+
+        /// <summary>Takes the memory for an unusually large chunk. False if its batch is too large to copy.</summary>
+        private async Task<bool> TryHoldChunkAsync(Partition partition, long offset)
+        {
+            var chunks = await shard.Reader.Index.ChunksAtAsync(partition, offset, CancellationToken.None);
+            var bytes = chunks.IndexOf(offset) is var index && index < chunks.Count ? chunks[index].Length : 0;
+            if (bytes <= CompactionLimits.Default.MaxChunkBytes)
+            {
+                return true;
+            }
+
+            if (bytes > work.StepBytes / 2)
+            {
+                return false;
+            }
+
+            Workspace.Use(bytes, "A batch");
+            return true;
         }
 
         private RecordReader Open(ReadOnlyMemory<byte> batch, CompressionCodec codec)

@@ -62,24 +62,21 @@ public sealed class ShareReader(
         return outcome;
     }
 
-    /// <summary>The memory that reading will take. A chunk is always read as a whole.</summary>
-    public long BytesToHold(int maxBytes)
+    /// <summary>The memory for the first chunk, and for all that a read takes. A chunk is read as a whole.</summary>
+    /// <remarks>May read an index page, and fails as <see cref="ReadAsync"/> does.</remarks>
+    public async ValueTask<(long MinBytes, long MaxBytes)> BytesToHoldAsync(int maxBytes, CancellationToken token)
     {
-        if (PartitionModule.pagesBefore(Acquired.Head.First, log) is var page && page < log.Pages.Count)
-        {
-            return Math.Min(log.Pages[page].RecordBytes, (long)maxBytes + CompactionLimits.Default.MaxChunkBytes);
-        }
-
-        long bytes = 1;
+        var chunks = await reader.Index.ChunksAtAsync(log, Acquired.Head.First, token);
+        var first = chunks.IndexOf(Acquired.Head.First);
+        long minBytes = first < chunks.Count ? chunks[first].Length : 1;
+        var bytes = minBytes;
         var last = LastAcquired.Last;
-        for (var index = log.Chunks.IndexOf(Acquired.Head.First);
-            index < log.Chunks.Count && log.Chunks[index].BaseOffset <= last && bytes <= maxBytes;
-            index++)
+        for (var index = first + 1; index < chunks.Count && chunks[index].BaseOffset <= last; index++)
         {
-            bytes += log.Chunks[index].Length;
+            bytes += bytes < maxBytes ? chunks[index].Length : 0;
         }
 
-        return bytes;
+        return (minBytes, bytes);
     }
 
     /// <summary>
