@@ -88,5 +88,6 @@ let isPausedByAnother (restored: Topic) (nowMs: int64) (catalog: CatalogState) (
 let rejection (command: GroupCommand) (unpaused: GroupReply) : GroupReply | null =
     match command with
     | _ when unpaused.IsJoinRefused || unpaused.IsGroupRefused -> null
-    | Join join -> JoinRefused(CommitOvertaken, join.MemberId)
+    // Every client repeats its join after this error. After most others, KafkaJS first fetches at its old positions.
+    | Join join -> JoinRefused(UnknownMemberId, join.MemberId)
     | _ -> GroupRefused CommitOvertaken

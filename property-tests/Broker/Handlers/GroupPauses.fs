@@ -151,12 +151,12 @@ let private pause (rig: Rig) (one: Node) (other: Node) (client: Client) =
         return restoring, joining
     }
 
-let private resumes (client: unit -> Client) (rig: Rig) (one: Node) (other: Node) =
+let private resumes (rejection: ErrorCode) (client: unit -> Client) (rig: Rig) (one: Node) (other: Node) =
     task {
         let client = client ()
         let! restoring, joining = pause rig one other client
         let! failure = restoring
-        do! joining |> expect ErrorCode.CoordinatorLoadInProgress "the waiting join"
+        do! joining |> expect rejection "the waiting join"
         Expect.equal failure "" "the undelete"
         Expect.isGreaterThan other.Desk.Disconnects 0 "the client has to refresh its metadata"
         do! client other false |> expect ErrorCode.None "a join after the swap"
@@ -185,12 +185,18 @@ let private kinds = [
 let tests =
     testList "groups during an undelete" [
         for kind, client in kinds do
-            deleted $"a {kind} member is removed before the swap, and rejoins after it" true (resumes client)
+            let rejection =
+                if kind.EndsWith "classic" then
+                    ErrorCode.UnknownMemberId
+                else
+                    ErrorCode.CoordinatorLoadInProgress
+
+            deleted $"a {kind} member is removed before the swap, and rejoins after it" true (resumes rejection client)
 
         deleted "a group pauses even if the re-created topic was deleted too" true (fun rig one other ->
             task {
                 do! delete one
-                do! resumes classic rig one other
+                do! resumes ErrorCode.UnknownMemberId classic rig one other
             })
 
         deleted "a second undelete waits for the members that the first has removed" true (fun rig one other ->
@@ -224,7 +230,7 @@ let tests =
                 let! _ = pause rig one other (classic ())
                 one.Kill()
                 do! rig.Sleep(seconds 56.0)
-                do! resumes classic rig other other
+                do! resumes ErrorCode.UnknownMemberId classic rig other other
             })
 
         deleted "a record in the pause is kept under another name" true (fun rig one other ->
@@ -232,7 +238,7 @@ let tests =
                 let! restoring, joining = pause rig one other (classic ())
                 do! produce other
                 let! failure = restoring
-                do! joining |> expect ErrorCode.CoordinatorLoadInProgress "the waiting join"
+                do! joining |> expect ErrorCode.UnknownMemberId "the waiting join"
                 Expect.equal failure "" "the undelete"
                 let names = one.Desk.Broker.Cluster.Catalog.TopicsByName.Keys
                 Expect.exists names (fun (name: string) -> name.Contains "-replaced-") "the late records"
