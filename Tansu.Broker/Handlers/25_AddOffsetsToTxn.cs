@@ -1,4 +1,5 @@
 using Tansu.Broker.Access;
+using Tansu.Broker.Advice;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -38,10 +39,17 @@ internal sealed class AddOffsetsToTxnHandler(GroupAccess groupAccess, Transactio
 
         var group = (request.GroupId, shard.Index);
         var addition = new TransactionAddition(request.ProducerId, request.ProducerEpoch, [], [group], bumpsEpoch: false);
+        var begun = groupAccess.TimeProvider.GetTimestamp();
         var (_, error) = await CoordinatorCalls.AskTransactionAsync(() => coordinator.AddAsync(
             request.TransactionalId,
             addition,
             groupAccess.Settings.CoordinatorTimeout));
+        if (error == ErrorCode.None && ClientFamilies.NamesLibrdkafka(context.Connection.Software))
+        {
+            var commitTime = groupAccess.TimeProvider.GetElapsedTime(begun);
+            context.Connection.OffsetsWatch?.Begin(shard, request.GroupId, request.ProducerId, commitTime);
+        }
+
         return new AddOffsetsToTxnResponse { ErrorCode = Transactions.ForVersion(error, context.Version, FirstVersionWithFencing) };
     }
 }

@@ -20,6 +20,7 @@ internal sealed class EndTxnHandler(TransactionAccess broker) : Handler<EndTxnRe
         RequestContext context,
         EndTxnRequest request)
     {
+        context.Connection.OffsetsWatch?.End();
         var (coordinator, denied) = broker.Coordinate(context, request.TransactionalId);
         if (coordinator is null)
         {

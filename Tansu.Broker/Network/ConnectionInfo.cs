@@ -30,6 +30,9 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>Tells requests when to send the client to another node.</summary>
     internal ConnectionHandover Handover { get; init; } = new(null);
 
+    /// <summary>Wakes a producer that hangs in a transaction; null for a client inside the process.</summary>
+    internal OffsetsWatch? OffsetsWatch { get; set; }
+
     /// <summary>The client's user, as permissions name it.</summary>
     public string Principal { get; set; } = Anonymous;
 

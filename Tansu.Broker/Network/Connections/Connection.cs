@@ -47,6 +47,7 @@ internal sealed class Connection
         _replies = new ReplyQueue(Wire, options, log);
         _tickets = options.Disruptions is { } known ? new(transport, known, options.TimeProvider, CloseStale) : null;
         info.IsClientGone = Wire.IsClientGone;
+        info.OffsetsWatch = new(info.TimeProvider, Wire.Stop);
         if (info.Login is { } login)
         {
             login.OnDone = () => _strangers.Remove(this);

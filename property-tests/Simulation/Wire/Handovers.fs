@@ -256,6 +256,32 @@ let private withoutStore (fleet: Fleet) =
         do! stopping
     }
 
+/// Begins a transaction at broker 1, and may send its offsets to broker 2.
+let private announcesOffsets (software: string) (sends: bool) (isWoken: bool) (fleet: Fleet) =
+    task {
+        let client = fleet.Connect 1
+
+        let hello =
+            ApiVersionsRequest(ClientSoftwareName = software, ClientSoftwareVersion = "2.16.0")
+
+        let! _ = client.Send<_, ApiVersionsResponse>(timeout, 3, hello)
+
+        let! ready =
+            client.Send<_, InitProducerIdResponse>(timeout, 4, Requests.initProducerId "x" timeout (-1L, -1s))
+
+        let producer = ready.ProducerId, ready.ProducerEpoch
+        do! expect ErrorCode.None (client.Send(timeout, 3, Requests.addOffsets "x" producer "g"))
+        do! expect ErrorCode.None (client.Send(timeout, 3, Requests.addPartitions "x" producer [ "t", 0 ]))
+
+        if sends then
+            let offsets = Requests.txnOffsetCommit "x" producer "g" [ "t", 0, 0L ]
+            do! expect ErrorCode.None ((fleet.Connect 2).Send(timeout, 3, offsets))
+
+        do! fleet.Sleep 3000
+        Expect.equal client.IsClosed isWoken "the connection is closed"
+        do! expect ErrorCode.None ((fleet.Connect 1).Send(timeout, 3, Requests.endTxn "x" producer true))
+    }
+
 let private scenarios: (string * int * (Fleet -> Task<unit>)) list = [
     "clients of every role move", 2, everyRoleMoves
     "a member's next heartbeat is awaited", 2, lateHeartbeat 0.0
@@ -268,6 +294,9 @@ let private scenarios: (string * int * (Fleet -> Task<unit>)) list = [
     "the handover ends when the last successor stops", 2, successorStops
     "an outage during the handover does not outlast Docker's kill timeout", 2, storeFailsLater
     "a lease that cannot be revoked prevents the handover", 2, withoutStore
+    "librdkafka is woken if its offsets do not arrive", 2, announcesOffsets "librdkafka" false true
+    "librdkafka may pause after sending its offsets", 2, announcesOffsets "librdkafka" true false
+    "other clients may delay their offsets", 2, announcesOffsets "apache-kafka-java" false false
 ]
 
 /// A run takes over its process, so the test starts this command. Its arguments are seeds.
