@@ -69,10 +69,15 @@ internal sealed class ClusterAccess(
     }
 
     /// <summary>The live nodes with the roles that the client of a request is told.</summary>
-    public LiveNodes RolesFor(RequestContext context) => ClientZone.Narrow(Nodes, context, Settings);
+    public LiveNodes RolesFor(RequestContext context) =>
+        ClientZone.Narrow(Cluster.NodesBehind(context.Connection.Listener), context, Settings);
 
     /// <summary>The node whose groups, transactions and partitions a request lists.</summary>
-    public int ListedNodeId(RequestContext context) => context.Connection.ListedNodeId ?? Self.Id;
+    public int ListedNodeId(RequestContext context) =>
+        context.Connection.ListedNodeId ?? Cluster.OwnIdBehind(context.Connection.Listener);
+
+    /// <inheritdoc cref="Tansu.Engine.Cluster.AnswersFor"/>
+    public bool AnswersFor(int nodeId) => Cluster.AnswersFor(nodeId);
 
     /// <summary>The node to name as the coordinator of a group or a transactional id.</summary>
     public Node CoordinatorOf(LiveNodes nodes, string key) =>

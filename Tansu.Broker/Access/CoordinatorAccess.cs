@@ -17,8 +17,8 @@ internal abstract class CoordinatorAccess(BrokerAccess common) : BrokerAccess(co
     /// <summary>The shards of the groups and transactional ids for which this broker is named as coordinator.</summary>
     public ClusterShard[] CoordinatedShards(RequestContext context)
     {
-        var nodes = Cluster.Nodes;
-        var listed = context.Connection.ListedNodeId ?? Cluster.Self.Id;
+        var nodes = Cluster.NodesBehind(context.Connection.Listener);
+        var listed = context.Connection.ListedNodeId ?? Cluster.OwnIdBehind(context.Connection.Listener);
         var shards = Cluster.Shards.Append(Cluster.LocalShard).OfType<ClusterShard>();
         return [.. shards.Where(shard => nodes.CoordinatorOf(shard.Index).Id == listed)];
     }

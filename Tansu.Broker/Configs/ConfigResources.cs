@@ -38,6 +38,6 @@ internal static class ConfigResources
             return $"Node id must be an integer, but it is: {name}";
         }
 
-        return id == broker.Self.Id ? null : $"Unexpected broker id, expected {broker.Self.Id}, but received {name}";
+        return broker.AnswersFor(id) ? null : $"Unexpected broker id, expected {broker.Self.Id}, but received {name}";
     }
 }

@@ -13,8 +13,8 @@ namespace Tansu.Broker.Handlers;
 /// A request in an unknown version gets UNSUPPORTED_VERSION in version 0, with the versions of this API, so that the
 /// client can ask again.
 /// </summary>
-/// <param name="identity">Gets the cluster's id and this node's id; null if clients cannot expect others.</param>
-internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int NodeId)>? identity = null)
+/// <param name="answersFor">Whether this broker serves a cluster's node; null if clients cannot expect others.</param>
+internal sealed partial class ApiVersionsHandler(Func<string, int, bool>? answersFor = null)
     : Handler<ApiVersionsRequest, ApiVersionsResponse>, IVersionRefuser
 {
     private const short FirstVersionWithSoftware = 3;
@@ -94,7 +94,7 @@ internal sealed partial class ApiVersionsHandler(Func<(string ClusterId, int Nod
 
         // The client knows this address from another cluster or node, so it must start again with its bootstrap
         // servers.
-        _ when identity is not null && identity() != (request.ClusterId, request.NodeId) => ErrorCode.RebootstrapRequired,
+        _ when answersFor?.Invoke(request.ClusterId, request.NodeId) == false => ErrorCode.RebootstrapRequired,
         _ => ErrorCode.None,
     };
 

@@ -149,7 +149,7 @@ internal sealed class CreateTopicsHandler(TopicAccess topicAccess, ClusterAccess
                     $"Found multiple manual partition assignments for partition {assignment.PartitionIndex}");
             }
 
-            if (Assignments.Check(clusterAccess.Nodes, assignment.BrokerIds, wanted.Assignments[0].BrokerIds.Length) is { } refusal)
+            if (Assignments.Check(clusterAccess, assignment.BrokerIds, wanted.Assignments[0].BrokerIds.Length) is { } refusal)
             {
                 return refusal;
             }

@@ -104,7 +104,7 @@ internal sealed class CreatePartitionsHandler(TopicAccess topicAccess, ClusterAc
 
         foreach (var assignment in wanted.Assignments)
         {
-            if (Assignments.Check(clusterAccess.Nodes, assignment.BrokerIds, replicas) is { } refusal)
+            if (Assignments.Check(clusterAccess, assignment.BrokerIds, replicas) is { } refusal)
             {
                 return refusal;
             }

@@ -1,6 +1,6 @@
+using Tansu.Broker.Access;
 using Microsoft.FSharp.Collections;
 using Tansu.Domain;
-using Tansu.Engine.Nodes;
 
 namespace Tansu.Broker.Handlers;
 
@@ -21,21 +21,22 @@ internal static class Assignments
     }
 
     /// <summary>Checks the replicas assigned to one partition; null if they are valid.</summary>
-    /// <param name="nodes">The live nodes.</param>
+    /// <param name="cluster">The live nodes.</param>
     /// <param name="brokerIds">The nodes named for the replicas.</param>
     /// <param name="replicationFactor">The number of replicas that the topic's other partitions have; null for
     /// any.</param>
-    public static Refusal? Check(LiveNodes nodes, int[] brokerIds, int? replicationFactor = null)
+    public static Refusal? Check(ClusterAccess cluster, int[] brokerIds, int? replicationFactor = null)
     {
         if (brokerIds.Length == 0)
         {
             return Refusal.NewInvalidReplicaAssignment("The manual partition assignment includes an empty replica list.");
         }
 
+        var nodes = cluster.Nodes;
         var seen = new HashSet<int>();
         foreach (var id in brokerIds.Order())
         {
-            if (!nodes.Contains(id))
+            if (!nodes.Contains(id) && !cluster.AnswersFor(id))
             {
                 return Refusal.NewInvalidReplicaAssignment($"The manual partition assignment includes broker {id}, but no such broker is registered.");
             }

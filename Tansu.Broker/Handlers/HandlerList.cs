@@ -27,7 +27,8 @@ internal static class HandlerList
             broker.Settings, broker.AliasGrants, broker.Advice, cluster.NodesFor, broker.IsStoreSlow);
         broker.DetachConnections += watches.DetachConnections;
         broker.DetachConnections += shares.Sessions.DetachConnections;
-        var apiVersions = new ApiVersionsHandler(() => (broker.Cluster.ClusterId, broker.Cluster.Self.Id))
+        var apiVersions = new ApiVersionsHandler(
+            (clusterId, nodeId) => clusterId == broker.Cluster.ClusterId && broker.Cluster.AnswersFor(nodeId))
         {
             Level = () => broker.Cluster.Catalog.Level,
             ShardCount = () => broker.Cluster.Shards.Count,

@@ -106,8 +106,7 @@ public sealed class KafkaListener : IAsyncDisposable
     /// </summary>
     public async Task StopAsync(TimeSpan grace)
     {
-        await _stopping.CancelAsync().ConfigureAwait(false);
-        _acceptor.Unbind();
+        await BeginStopAsync().ConfigureAwait(false);
         await PauseAsync(grace).ConfigureAwait(false);
     }
 
@@ -137,6 +136,15 @@ public sealed class KafkaListener : IAsyncDisposable
         await StopAsync(TimeSpan.Zero).ConfigureAwait(false);
         _acceptor.Dispose();
         _stopping.Dispose();
+    }
+
+    /// <summary>Closes the port for good, and each connection when its pending responses have left.</summary>
+    internal async Task BeginStopAsync()
+    {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        _acceptor.Unbind();
+        await _accepting.ConfigureAwait(false);
+        Dismiss();
     }
 
     /// <summary>Lets clients that connect wait, and has the requests that wait answered as they are.</summary>

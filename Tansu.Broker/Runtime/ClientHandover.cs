@@ -36,6 +36,12 @@ internal sealed class ClientHandover(Cluster cluster, KafkaListeners listeners, 
             await revoking.WaitAsync(RevocationTimeout, clock).Settled();
         }
 
+        // A redirect would lead back here, until the closed port makes the load balancer choose another broker.
+        foreach (var shared in listeners.All.Where(one => cluster.SharesAddress(one.Listener.Name)))
+        {
+            await shared.BeginStopAsync();
+        }
+
         var redirects = listeners.Redirects;
         var noticeEndMs = MsSince(begun) + Handover.noticeMs(cluster.Nodes.IsSpread);
         var quietFromMs = noticeEndMs;

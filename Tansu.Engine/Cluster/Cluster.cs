@@ -192,6 +192,16 @@ public sealed class Cluster : IAsyncDisposable
     /// </summary>
     public LiveNodes NodesBehind(string listener) => _nodeListeners.AddressesOf(listener, Nodes, Catalog);
 
+    /// <inheritdoc cref="NodeListeners.OwnIdBehind"/>
+    public int OwnIdBehind(string listener) => _nodeListeners.OwnIdBehind(listener, Nodes, Catalog);
+
+    /// <summary>Whether a node is this broker's, or shares the address of one of its listeners.</summary>
+    public bool AnswersFor(int nodeId) => nodeId == Self.Id
+        || (Catalog.Nodes.TryGetValue(nodeId, out var node) && _nodeListeners.HasOwnAddress(node, Catalog));
+
+    /// <summary>Whether another live node advertises this broker's address for a listener.</summary>
+    public bool SharesAddress(string listener) => _nodeListeners.IsShared(listener, Nodes, Catalog);
+
     /// <summary>
     /// Time for which a node counts as live after its last sign of life (<see cref="ClusterOptions.NodeLease"/>).
     /// </summary>

@@ -66,6 +66,43 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
         }
         : this;
 
+    /// <summary>
+    /// Lists nodes that share an address as one. KafkaJS and older librdkafka cannot tell such nodes apart, and no
+    /// client can choose among them.
+    /// </summary>
+    /// <param name="firstAt">Returns the node that stands for all those with a node's address.</param>
+    internal LiveNodes OnePerAddress(Func<Node, Node> firstAt)
+    {
+        var groups = All.ToLookup(static node => (node.Host, node.Port));
+        Node[] justLeft = [.. JustLeft.Where(node => !groups.Contains((node.Host, node.Port)))];
+        if (groups.Count == All.Count)
+        {
+            return this with { JustLeft = justLeft };
+        }
+
+        var all = new SortedList<int, Node>();
+        var candidates = new SortedSet<int>();
+        var racks = new Dictionary<int, string?>(Racks);
+        foreach (var group in groups)
+        {
+            var listed = group.Count() == 1 ? group.First() : firstAt(group.First());
+            var ofCandidates = group.Select(static node => node.Id).Intersect(Candidates).Select(RackOf).ToHashSet();
+            all[listed.Id] = listed;
+            racks[listed.Id] = ofCandidates.Count == 1 ? ofCandidates.First() : null;
+            if (ofCandidates.Count > 0)
+            {
+                candidates.Add(listed.Id);
+            }
+        }
+
+        return new LiveNodes([.. all.Values], [.. candidates], ShardCount)
+        {
+            IsSpread = IsSpread,
+            JustLeft = justLeft,
+            Racks = racks,
+        };
+    }
+
     /// <summary>Whether the other nodes give all partitions the same leaders and replicas.</summary>
     public bool PlacesLike(LiveNodes other) =>
         IsSpread == other.IsSpread

@@ -28,25 +28,42 @@ internal sealed class NodeListeners(int selfId, Addresses own)
 
     /// <summary>
     /// Returns the nodes with the addresses of their listeners of this name. A node without such a listener keeps its
-    /// address.
+    /// address. Nodes with the same address appear as one.
     /// </summary>
     public LiveNodes AddressesOf(string listener, LiveNodes nodes, CatalogState catalog) =>
         catalog.Listeners.IsEmpty && _own.IsEmpty
             ? nodes
-            : nodes with
+            : (nodes with
             {
                 All = [.. nodes.All.Select(node => AddressOf(listener, node, catalog))],
                 JustLeft = [.. nodes.JustLeft.Select(node => AddressOf(listener, node, catalog))],
-            };
+            }).OnePerAddress(shared => FirstAt(listener, shared, catalog));
 
     /// <summary>Whether another of these nodes advertises this broker's address for a further listener.</summary>
     public bool IsShared(string listener, LiveNodes nodes, CatalogState catalog) =>
-        own.TryGetValue(listener, out var address)
-        && AddressesOf(listener, nodes, catalog).All
-            .Any(node => node.Id != selfId && (node.Host, node.Port) == address);
+        nodes.All.Any(node => node.Id != selfId && HasOwnAddress(listener, node, catalog));
+
+    /// <summary>Whether a node's clients may arrive here, because it has the address of a further listener.</summary>
+    public bool HasOwnAddress(Node node, CatalogState catalog) =>
+        own.Keys.Any(listener => HasOwnAddress(listener, node, catalog));
+
+    /// <summary>The id under which <see cref="AddressesOf"/> lists this broker.</summary>
+    public int OwnIdBehind(string listener, LiveNodes nodes, CatalogState catalog) =>
+        AddressesOf(listener, nodes, catalog).All.FirstOrDefault(node => HasOwnAddress(listener, node, catalog))?.Id
+        ?? selfId;
 
     private static FSharpMap<string, (string Host, int Port)> MapOf(Addresses listeners) =>
         Maps.Of(listeners.Select(static listener => (listener.Key, listener.Value)));
+
+    /// <summary>The first node that ever had an address, so that restarts do not change the id for clients.</summary>
+    private Node FirstAt(string listener, Node shared, CatalogState catalog) => catalog.Nodes.Values
+        .Select(node => AddressOf(listener, node, catalog))
+        .FirstOrDefault(node => (node.Host, node.Port) == (shared.Host, shared.Port), shared);
+
+    private bool HasOwnAddress(string listener, Node node, CatalogState catalog) =>
+        own.TryGetValue(listener, out var address)
+        && AddressOf(listener, node, catalog) is var other
+        && (other.Host, other.Port) == address;
 
     private Node AddressOf(string listener, Node node, CatalogState catalog)
     {

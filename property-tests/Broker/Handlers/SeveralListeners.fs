@@ -11,6 +11,7 @@ open Serilog.Events
 open Tansu.Engine
 open Tansu.Engine.Nodes
 open Tansu.Adapters.Stores
+open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Domain
 open Tansu.CommandLine
@@ -34,6 +35,45 @@ let private join (space: MemorySpace) (time: ManualTime) port (further: (string 
 /// Ends a broker as a kill does.
 let private kill (desk: Desk) =
     (desk.Broker.Cluster :> IAsyncDisposable).DisposeAsync().AsTask()
+
+let private sharedAddress =
+    testCaseTask "nodes that share an address are one broker for its clients, whichever they reach" (fun () ->
+        task {
+            let space, time = MemorySpace(), ManualTime()
+            let! one = join space time 9001 [ "outside", 19001 ]
+            let! other = join space time 9002 [ "outside", 19001 ]
+            time.Advance(TimeSpan.FromSeconds 1.1)
+            let topics = [| MetadataRequest.MetadataRequestTopic(Name = "t") |]
+
+            for desk in [ one; other ] do
+                let! metadata =
+                    desk.Ask<_, MetadataResponse>(MetadataRequest(Topics = topics, AllowAutoTopicCreation = true), 12)
+
+                Expect.equal [ for broker in metadata.Brokers -> broker.NodeId, broker.Port ] [ 1, 19001 ] "brokers"
+                Expect.equal metadata.Topics[0].Partitions[0].LeaderId 1 "the leader"
+
+                let! _ =
+                    desk.Ask<_, OffsetCommitResponse>(GroupRequests.commitRequest "g" "t" [ 0, 0L ], 8)
+
+                let! listed = desk.Ask<_, ListGroupsResponse>(ListGroupsRequest(), 4)
+                Expect.equal [ for group in listed.Groups -> group.GroupId ] [ "g" ] "groups"
+
+                let resource =
+                    DescribeConfigsRequest.DescribeConfigsResource(ResourceType = 4y, ResourceName = "1")
+
+                let! configs =
+                    desk.Ask<_, DescribeConfigsResponse>(DescribeConfigsRequest(Resources = [| resource |]), 4)
+
+                Expect.equal configs.Results[0].ErrorCode ErrorCode.None "the listed broker's configuration"
+
+                for nodeId, expected in [ 1, ErrorCode.None; 2, ErrorCode.None; 3, ErrorCode.RebootstrapRequired ] do
+                    let hello =
+                        ApiVersionsRequest(ClientSoftwareName = "a", ClientSoftwareVersion = "1", NodeId = nodeId)
+
+                    hello.ClusterId <- metadata.ClusterId
+                    let! response = desk.Ask<_, ApiVersionsResponse>(hello, 5)
+                    Expect.equal response.ErrorCode expected $"a client that expects node {nodeId}"
+        })
 
 let private addresses =
     testCaseTask "clients are told the addresses of their listener, and a node's only address if it has none" (fun () ->
@@ -152,4 +192,5 @@ let private localhost =
         Expect.isEmpty (warnings "localhost" [ "127.0.0.1"; "::1" ]) "clients on this machine"
         Expect.isEmpty (warnings "kafka.example.com" [ "203.0.113.7" ]) "a good address"
 
-let tests = testList "several listeners" [ addresses; stored; localhost ]
+let tests =
+    testList "several listeners" [ addresses; sharedAddress; stored; localhost ]

@@ -99,7 +99,7 @@ let tests =
 
         testCaseTask "who has reached another cluster or broker than it means to is told to begin again" (fun () ->
             task {
-                let handler = ApiVersionsHandler(fun () -> struct ("here", 1))
+                let handler = ApiVersionsHandler(fun cluster node -> (cluster, node) = ("here", 1))
 
                 // The error codes are those of Kafka 4.4.
                 for clusterId, nodeId, expected in
