@@ -12,7 +12,6 @@ let commands () =
         "disturb-fleet", EndToEnd.FleetFaults.disturb
         "pipeline", EndToEnd.Pipeline.pipeline
         "soak", EndToEnd.Soak.soak
-        EndToEnd.SteadyTraffic.command, EndToEnd.SteadyTraffic.run
     ]
 
 [<EntryPoint>]

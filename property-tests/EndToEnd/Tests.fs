@@ -12,8 +12,10 @@ let tests =
         JobQueue.heavy Memory.tests
         testSequenced Hostile.tests
         LargeStates.tests
+        JobQueue.heavy LargeRecords.tests
         Stopping.tests
         JobQueue.heavy Rollout.tests
+        ClientMatrix.tests
         Starts.tests
         Suspending.tests
         Tier.ci Clients.tests

@@ -51,6 +51,25 @@ let tests =
             Expect.stringContains found "no-undef" "the check sees a fault"
             expectClean eslint (fun path -> Regex.IsMatch(path, @"\.[cm]?js$"))
 
+        testCase "the clients of the matrix pass tsc, Black, gofmt and go vet"
+        <| fun () ->
+            List.iter Machine.need [ "kafkajs"; "platformatic"; "black"; "sarama" ]
+            let folder = "property-tests/clients/matrix"
+
+            let check (line: string) =
+                Machine.expectSuccess (List.ofArray (line.Split ' '))
+
+            check $"node {folder}/node_modules/typescript/bin/tsc --project {folder}"
+            |> ignore
+
+            check $"black --check --line-length 120 --exclude node_modules {folder}"
+            |> ignore
+
+            check $"env GO111MODULE=off GOPATH=/usr/share/gocode CGO_ENABLED=0 go vet {folder}/sarama.go"
+            |> ignore
+
+            Expect.equal (check $"gofmt -d {folder}/sarama.go") "" "gofmt's changes"
+
         testCase "shell scripts pass shellcheck"
         <| fun () ->
             Machine.need "shellcheck"
@@ -102,13 +121,13 @@ let tests =
                 (0, "")
                 "findings"
 
-        testCase "the Python scripts that judge schemas, tables and images pass mypy"
+        testCase "the Python scripts that judge schemas, tables, images and clients pass mypy"
         <| fun () ->
             Machine.need "mypy"
 
             let mypy = [
                 "env"
-                "MYPYPATH=property-tests:property-tests/Lake/Readers:property-tests/Images"
+                "MYPYPATH=property-tests:property-tests/Lake/Readers:property-tests/Images:property-tests/clients/matrix"
                 "mypy"
                 "--disallow-untyped-defs"
                 "--ignore-missing-imports"
@@ -117,6 +136,7 @@ let tests =
                 "--cache-dir=/dev/null"
             ]
 
-            expectClean mypy (fun path -> Regex.IsMatch(path, @"^property-tests/(Schemas|Lake/Readers|Images)/.*\.py$"))
+            expectClean mypy (fun path ->
+                Regex.IsMatch(path, @"^property-tests/(Schemas|Lake/Readers|Images|clients)/.*\.py$"))
     ]
     |> Tier.ci

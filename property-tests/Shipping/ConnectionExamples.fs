@@ -71,9 +71,9 @@ let tests =
 
         testCase "with Go"
         <| fun () ->
-            let path = OptIn.require "SARAMA_GOPATH"
+            Machine.need "sarama"
 
-            $"GO111MODULE=off GOPATH='{path}' go run client.go"
+            "GO111MODULE=off GOPATH=/usr/share/gocode go run client.go"
             |> expectProduces "client.go" (goProgram.Replace("EXAMPLE", example "Go"))
 
         testCase "with Node"

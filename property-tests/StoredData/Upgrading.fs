@@ -17,7 +17,14 @@ open Tansu.PropertyTests.StoredData.SecurityActs
 open Tansu.PropertyTests.StoredData.TopicActs
 
 /// The commit of each release, with its highest format level.
-let private releases = [ 1, "7038a09"; 2, "c97b0d2f"; 3, "169addf7"; 4, "de5340b5"; 4, "64aeb928"; 4, "69454bf7" ]
+let private releases = [
+    1, "7038a09"
+    2, "c97b0d2f"
+    3, "169addf7"
+    4, "de5340b5"
+    4, "64aeb928"
+    4, "69454bf7"
+]
 
 /// Builds a released commit. Returns the command that runs it.
 let private releasedProgram (commit: string) =

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|curl|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|testcontainers|seaweedfs|spark|strace|clang-format|debootstrap|podman|debian-SUITE`.
+#   `install.sh kcat|openssl|promtool|iproute2|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|platformatic|python-clients|aiokafka|black|old-librdkafka|sarama|haproxy|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|curl|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|testcontainers|seaweedfs|spark|strace|clang-format|debootstrap|podman|debian-SUITE`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet.
 # All clones share those in the user's cache folder, and get symbolic links to them.
 set -euo pipefail
@@ -94,7 +94,7 @@ unpack_promtool() (
 pyarrow=(pyarrow-core=25 libarrow-dataset libparquet)
 
 case "${1:-}" in
-kcat | openssl | shellcheck | mypy | curl | jq | strace | clang-format) packages "$1" "$1" ;;
+kcat | haproxy | black | openssl | shellcheck | mypy | curl | jq | strace | clang-format) packages "$1" "$1" ;;
 promtool) type promtool >/dev/null 2>&1 || cached ../../artifacts/prometheus apt prometheus unpack_promtool ;;
 iproute2) packages ip iproute2 ;;
 debootstrap) packages debootstrap debootstrap debian-archive-keyring ;;
@@ -123,6 +123,15 @@ minio) conda minio --no-deps minio-server=2025.01.20 ;;
 rclone) conda rclone --no-deps rclone=1.73 ;;
 moto) conda moto moto=5 ;;
 kafkajs) modules ../clients ;;
+platformatic)
+    modules ../clients/matrix
+    conda node nodejs=24
+    ;;
+# The two are built for different versions of Python.
+python-clients) conda python-clients kafka-python=2.3.0 python-confluent-kafka=2.14.0 crc32c ;;
+aiokafka) conda aiokafka aiokafka=0.10.0 ;;
+old-librdkafka) /usr/bin/python3 -c 'import confluent_kafka' 2>/dev/null || packages python3-confluent-kafka{,} ;;
+sarama) [[ -d /usr/share/gocode/src/github.com/Shopify/sarama ]] || packages sarama golang-go golang-github-shopify-sarama-dev ;;
 confluent) modules ../clients/confluent ;;
 azurite) modules azurite ;;
 testcontainers) modules ../Images/kafka ;;

@@ -1,0 +1,133 @@
+/// The store, brokers and load balancer of one cell of the client matrix.
+module Tansu.PropertyTests.EndToEnd.MatrixCluster
+
+open System
+open System.Collections.Concurrent
+open System.IO
+open Expecto
+open Tansu.PropertyTests
+open Tansu.PropertyTests.EndToEnd.FlagRig
+open Tansu.PropertyTests.EndToEnd.MatrixClients
+open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Stores
+
+type Addresses =
+    | Separate
+    | Shared
+    /// Each broker has its own inside address, and shares an outside one.
+    | Mixed
+
+type Store =
+    | S3
+    | Postgres
+    | S3WithStandby
+
+/// Up to five brokers, numbered from 0. Each returns to its addresses when it starts again.
+type Cluster(store: Store, addresses: Addresses) =
+    let scratch = new Scratch()
+
+    let mock =
+        new S3Mock.S3Mock({ S3Mock.ordinary with delay = TimeSpan.FromMilliseconds 20.0 })
+
+    let newAddress _ = $"127.0.0.1:{Machine.freePort ()}"
+
+    let inside, outside, front =
+        Array.init 5 newAddress, Array.init 5 newAddress, newAddress ()
+
+    let started = ResizeArray<FlaggedBroker>()
+    let running = ConcurrentDictionary<int, FlaggedBroker>()
+
+    let storeFlags =
+        match store with
+        | S3 -> "--storage-engine s3://test/a"
+        | S3WithStandby -> StandbyScene.bothStores
+        | Postgres ->
+            let server = PostgresServer.shared.Value
+            $"--storage-engine {server.Url(server.NewDatabase().Result)}"
+
+    let balance (policy: string) (servers: string[]) =
+        Machine.need "haproxy"
+        let path = $"{scratch.Path}/haproxy.cfg"
+
+        File.WriteAllLines(
+            path,
+            [
+                $"global\nmaxconn 2000\nlisten kafka\nbind {front}\nbalance {policy}"
+                "timeout connect 2s\nretries 5\noption redispatch 1"
+                for server in servers do
+                    $"server {server} {server} check inter 250ms fall 1 rise 1"
+            ]
+        )
+
+        Some(new Child([ "/usr/sbin/haproxy"; "-db"; "-f"; path ], ignore))
+
+    let balancer =
+        match addresses with
+        | Separate -> None
+        | Shared -> balance "roundrobin" inside
+        // Like Fly's proxy, it prefers the nearest open port.
+        | Mixed -> balance "first" outside
+
+    let listenersOf number =
+        let own = $"tcp://{inside[number]}"
+
+        match addresses with
+        | Separate -> own, own
+        | Shared -> own, $"tcp://{front}"
+        | Mixed -> $"inside={own},outside=tcp://{outside[number]}", $"inside={own},outside=tcp://{front}"
+
+    let remove (number: int) =
+        (snd (running.TryRemove number)).Process
+
+    member _.Mock = mock
+    member _.Running = List.ofSeq running.Values
+    member _.Log = String.Join("\n--\n", started |> Seq.map _.Process.Log)
+
+    /// The bootstrap servers for a client.
+    member _.Bootstrap(isOutside: bool) =
+        if addresses = Shared || (addresses = Mixed && isOutside) then
+            front
+        else
+            String.Join(',', running.Keys |> Seq.map (Array.get inside))
+
+    member _.Start(number: int) =
+        let bound, advertised = listenersOf number
+        let listeners = $"--listener-url {bound} --advertised-listener-url {advertised}"
+
+        let flags =
+            $"{storeFlags} {listeners} --link-url tcp://127.0.0.1:0 --shards 3 --rack a --memory-limit 256MiB"
+
+        let broker =
+            new FlaggedBroker(words flags, Map.toList (S3Server.environment (mock.Endpoint 0)))
+
+        started.Add broker
+
+        broker.Process.Until(
+            "the broker has its peers",
+            fun () -> int (broker.Metric "tansu_link_peers") >= running.Count
+        )
+
+        running[number] <- broker
+
+    member _.Stop(number: int) =
+        let broker = remove number
+        Expect.equal (fst (broker.Terminate())) 0 broker.Log
+
+    member _.Kill(number: int) =
+        let broker = remove number
+        broker.Kill()
+
+    /// Runs a command of the tool, which must succeed.
+    member this.Tool(line: string) =
+        StandbyScene.tell this.Running.Head line
+
+    interface IDisposable with
+        member _.Dispose() =
+            for part: IDisposable in
+                [
+                    yield! Seq.cast<IDisposable> started
+                    yield! Seq.cast<IDisposable>(Option.toList balancer)
+                    mock
+                    scratch
+                ] do
+                part.Dispose()

@@ -1,0 +1,129 @@
+/// The routine events that every client must get through.
+module Tansu.PropertyTests.EndToEnd.MatrixEvents
+
+open System.Threading
+open Tansu.PropertyTests.EndToEnd.MatrixCluster
+open Tansu.PropertyTests.EndToEnd.MatrixRun
+open Tansu.PropertyTests.Stores
+
+[<NoComparison; NoEquality>]
+type RoutineEvent = {
+    Name: string
+    Brokers: int
+    Layouts: (Store * Addresses) list
+    /// Whether pauses are limited, as for a planned restart.
+    IsPlanned: bool
+    /// Starts the clients, and causes the event.
+    Play: Run -> unit
+}
+
+let private writeThin (run: Run) =
+    run.Write([ List.init 30 (fun number -> "thin", number % 3, 10) ], true)
+    |> ignore
+
+let private rollingRestart (run: Run) =
+    run.Start()
+
+    for number in 0..2 do
+        run.Cluster.Stop number
+        Thread.Sleep 2000
+        run.Cluster.Start number
+        run.Settle()
+
+let private scaling (run: Run) =
+    run.Start()
+    run.Cluster.Stop 0
+    run.Settle()
+    List.iter run.Cluster.Start [ 3; 4 ]
+    run.Settle()
+    run.Cluster.Stop 1
+    run.Settle()
+
+let private restart (stop: Cluster -> unit) (run: Run) =
+    run.Start()
+    stop run.Cluster
+    Thread.Sleep 5000
+    run.Cluster.Start 0
+    run.Settle()
+
+let private outage (run: Run) =
+    run.Start()
+    run.Cluster.Mock.Rule <- fun _ -> S3Mock.Refuse(503, "ServiceUnavailable")
+    Thread.Sleep 10_000
+    run.Cluster.Mock.Rule <- fun _ -> S3Mock.Serve
+    run.Settle()
+
+let private switchover (run: Run) =
+    run.Start()
+    StandbyScene.awaitStandby run.Cluster.Running.Head
+    StandbyScene.reopening run.Cluster.Running (fun () -> run.Cluster.Tool "standby switch --execute")
+    run.Settle()
+
+let private undelete (run: Run) =
+    writeThin run
+    run.Start()
+    run.Settle()
+    run.Cluster.Tool "topic delete thin"
+    // A client may re-create it first. The consumers then get time to reset their positions.
+    StandbyScene.attempt run.Cluster.Running.Head "topic create thin" |> ignore
+    Thread.Sleep 15_000
+    run.Cluster.Tool "topic undelete thin --execute"
+    writeThin run
+    run.Settle()
+
+/// Classic members find new partitions only when their metadata expires, after five minutes or more.
+let private addedPartitions (run: Run) =
+    run.Start()
+    run.Cluster.Tool "topic alter thin --partitions 6"
+    let added = run.Write([ [ for partition in 3..5 -> "thin", partition, 10 ] ], false)
+    writeThin run
+
+    run.Await(fun role ->
+        role.Kind <> "consumer"
+        || not (role.Client.EndsWith "-848")
+        || (List.except (run.Checker.Done role) added).IsEmpty)
+
+    run.Settle()
+
+let private backlog (run: Run) =
+    run.Cluster.Tool "topic alter bulk --partitions 12"
+
+    let round =
+        ("thin", 0, 10) :: [ for partition in 0..11 -> "bulk", partition, 100_000 ]
+
+    run.Write(List.replicate 100 round, true) |> ignore
+    run.Start()
+
+    for role in run.Roles do
+        let topics = run.Checker.Done role |> List.map fst |> List.rev
+        let before = topics |> List.skipWhile ((<>) "thin") |> List.filter ((=) "bulk")
+
+        if before.Length > 600 then
+            run.Checker.Report(role, $"starves the thin topic for {before.Length / 10} of 120 MB")
+
+let private everyAddress = [ S3, Separate; S3, Shared; S3, Mixed ]
+
+let private event name brokers layouts play = {
+    Name = name
+    Brokers = brokers
+    Layouts = layouts
+    IsPlanned = false
+    Play = play
+}
+
+let all = [
+    {
+        event "rolling restart" 3 (everyAddress @ [ Postgres, Separate ]) rollingRestart with
+            IsPlanned = true
+    }
+    { event "scaling" 3 everyAddress scaling with IsPlanned = true }
+    event "killed broker" 3 everyAddress (restart _.Kill(0))
+    event "waking" 1 [ S3, Shared; Postgres, Separate ] (restart _.Stop(0))
+    // These events remove no address, and mixed addresses have clients of both kinds.
+    event "store outage" 3 [ S3, Mixed ] outage
+    event "switchover" 3 [ S3WithStandby, Mixed ] switchover
+    event "undelete" 3 [ S3, Mixed ] undelete
+    event "added partitions" 3 [ S3, Mixed ] addedPartitions
+    // One broker leads all partitions, so that they compete for each response.
+    event "backlog" 1 [ S3, Separate ] backlog
+]
