@@ -14,8 +14,22 @@ let Level = 2
 [<Literal>]
 let private MinMeanChunkBytes = 32768L
 
-/// The chunks in each sealed file; none if it is fragmented. `firsts` has the first entry of each file, and ends with
-/// that of the active file.
+/// Erasing a topic rewrites its linked files, so a file has at most this many times the bytes of each of its topics.
+[<Literal>]
+let private MaxBytesPerTopicByte = 16L
+
+let private hasSmallTopic (ranges: ResizeArray<ChunkRange>) =
+    let bytes = Dictionary<Guid, int64>()
+
+    for range in ranges do
+        let id = range.Partition.TopicId.Value
+        bytes[id] <- bytes.GetValueOrDefault(id, 0L) + CompactionPlan.lengthOf range
+
+    bytes.Count > 1
+    && Seq.min bytes.Values * MaxBytesPerTopicByte < Seq.sum bytes.Values
+
+/// The chunks in each sealed file; none if it is fragmented or has a small topic. `firsts` has the first entry of each
+/// file, and ends with that of the active file.
 let candidates (firsts: int64[]) (state: ShardState) : ChunkRange[][] =
     let count = firsts.Length - 1
 
@@ -44,21 +58,24 @@ let candidates (firsts: int64[]) (state: ShardState) : ChunkRange[][] =
             if surplusBytes[file] >= 0L then
                 ranges[file].Add range)
 
-    ranges |> Array.map _.ToArray()
+    ranges
+    |> Array.map (fun inFile -> if hasSmallTopic inFile then [||] else inFile.ToArray())
 
-/// Whether all these chunks are deleted at about the same time. Otherwise erasing some would rewrite the others.
-/// Each topic can be deleted alone. A size limit applies to each partition, so a quiet one keeps its chunks longer.
+/// Whether retention deletes all these chunks at about the same time, so that none keeps the others on the disk.
+/// A size limit applies to each partition, so a quiet one may keep its chunks much longer.
 let expireTogether (cleanup: TopicId -> Cleanup voption) (ranges: ChunkRange[]) =
     let key = ranges[0].Partition
 
-    match cleanup key.TopicId with
-    | ValueSome rules when not rules.Compacts ->
-        ranges
-        |> Array.forall (fun range ->
-            range.Partition = key
-            || (range.Partition.TopicId = key.TopicId && rules.RetentionBytes < 0L))
-    | ValueSome _
-    | ValueNone -> false
+    ranges
+    |> Array.forall (fun range ->
+        match cleanup key.TopicId, cleanup range.Partition.TopicId with
+        | ValueSome first, ValueSome other ->
+            not other.Compacts
+            && (range.Partition = key
+                || (other.Deletes = first.Deletes
+                    && other.RetentionMs = first.RetentionMs
+                    && max other.RetentionBytes first.RetentionBytes < 0L))
+        | _ -> false)
 
 /// The requests that move a file's chunks to the object `name`. There are none unless the chunks cover the payloads
 /// exactly once, since erasure finds deleted records by comparing those lengths. Transaction markers may share bytes.

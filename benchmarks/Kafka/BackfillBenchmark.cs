@@ -66,7 +66,7 @@ internal static class BackfillBenchmark
         var backlog = ComparedTopic.Create(broker, "backlog", partitions: 12);
         ComparedTopic.Create(broker, Live.Topics[0], Live.Partitions);
         var connecting = BackfillConsumers.ConnectAsync(Consumers, backlog.Name, $"bootstrap.servers={address}");
-        BulkLoad.WriteAndRead(backlog, BacklogRecordBytes, TimeSpan.MaxValue, BacklogRecords);
+        BulkLoad.WriteAndRead([backlog], BacklogRecordBytes, TimeSpan.MaxValue, BacklogRecords);
         compared.Settle(broker);
         using var backfill = await connecting;
 

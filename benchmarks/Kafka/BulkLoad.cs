@@ -9,11 +9,18 @@ internal static class BulkLoad
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     public static IEnumerable<(string Row, double Value)> WriteAndRead(
-        ComparedTopic topic, int recordBytes, TimeSpan duration, long most = long.MaxValue, Action? beforeRead = null)
+        ComparedTopic[] topics,
+        int recordBytes,
+        TimeSpan duration,
+        long most = long.MaxValue,
+        Action? beforeRead = null)
     {
+        var topic = topics[0];
         var address = $"127.0.0.1:{topic.Broker.Port}";
-        var from = topic.EndOffsets();
-        var what = $"{recordBytes:N0} bytes, {topic.Partitions:N0} partitions";
+        var from = topics.SelectMany(static one =>
+            one.EndOffsets().Select((offset, index) => new TopicPartitionOffset(one.Name, index, offset))).ToArray();
+        var partitions = Array.ConvertAll(from, static one => one.TopicPartition);
+        var what = $"{recordBytes:N0} bytes, {partitions.Length:N0} partitions";
         using var producer = new ProducerBuilder<Null, byte[]>(new ProducerConfig
         {
             BootstrapServers = address,
@@ -29,8 +36,11 @@ internal static class BulkLoad
         producer.Produce(topic.Name, message);
         producer.Flush(Patience);
         var count = 0L;
-        var written = Measure(topic.Broker, $"write {what}", () => (count = Write(producer, topic, message, duration, most)) * recordBytes);
-        if (topic.EndOffsets().Sum() - from.Sum() != count + 1)
+        var written = Measure(
+            topic.Broker,
+            $"write {what}",
+            () => (count = Write(producer, partitions, message, duration, most)) * recordBytes);
+        if (topics.Sum(static one => one.EndOffsets().Sum()) - from.Sum(static one => one.Offset.Value) != count + 1)
         {
             throw new InvalidOperationException("the broker does not have the records that were sent");
         }
@@ -51,7 +61,7 @@ internal static class BulkLoad
         consumer.QueryWatermarkOffsets(new TopicPartition(topic.Name, 0), Patience);
         var read = Measure(topic.Broker, $"read {what}", () =>
         {
-            consumer.Assign(from.Select((offset, partition) => new TopicPartitionOffset(topic.Name, partition, offset)));
+            consumer.Assign(from);
             return Read(consumer, count + 1) * recordBytes;
         });
         return [.. written, .. read];
@@ -59,14 +69,18 @@ internal static class BulkLoad
 
     /// <summary>Writes to the partitions in turn, as keys would, and returns the number of records.</summary>
     private static long Write(
-        IProducer<Null, byte[]> producer, ComparedTopic topic, Message<Null, byte[]> message, TimeSpan duration, long most)
+        IProducer<Null, byte[]> producer,
+        TopicPartition[] partitions,
+        Message<Null, byte[]> message,
+        TimeSpan duration,
+        long most)
     {
         var count = 0L;
         for (var clock = Stopwatch.StartNew(); clock.Elapsed < duration && count < most;)
         {
             try
             {
-                producer.Produce(new TopicPartition(topic.Name, (int)(count % topic.Partitions)), message);
+                producer.Produce(partitions[count % partitions.Length], message);
                 count++;
             }
             catch (KafkaException full) when (full.Error.Code == ErrorCode.Local_QueueFull)

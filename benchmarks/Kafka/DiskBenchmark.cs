@@ -33,11 +33,11 @@ internal static class DiskBenchmark
     private static async Task<List<(string, double)>> MeasureAsync(ComparedBroker broker, string directory)
     {
         using var process = await broker.Prepare(directory, "256MiB")();
-        var topic = ComparedTopic.Create(process, "large", partitions: 6);
+        var topics = Array.ConvertAll(["a", "b", "c"], name => ComparedTopic.Create(process, name, partitions: 2));
         KafkaBenchmark.Sync();
         var (written, seconds, read) = (WrittenBytes(directory), process.ProcessorSeconds, 0.0);
         List<(string, double)> figures = [];
-        figures.InsertRange(0, BulkLoad.WriteAndRead(topic, RecordBytes, TimeSpan.MaxValue, Records, BeforeRead));
+        figures.InsertRange(0, BulkLoad.WriteAndRead(topics, RecordBytes, TimeSpan.MaxValue, Records, BeforeRead));
         figures.Add(("bytes read per byte served", (ReadBytes(process) - read) / Bytes));
         figures.Add(("peak memory, MB", process.PeakResidentBytes / 1e6));
         return figures;

@@ -91,12 +91,12 @@ internal static class KafkaBenchmark
         var (few, floor) = (one.Few, Directory.CreateDirectory($"{one.Directory}/{Guid.NewGuid()}").FullName);
         Func<IEnumerable<(string, double)>>[] loads =
         [
-            () => BulkLoad.WriteAndRead(few, recordBytes: 10_000, duration),
+            () => BulkLoad.WriteAndRead([few], recordBytes: 10_000, duration),
             () => SerialLoad.Write(few, clients: 50, duration),
             () => SerialLoad.Write(few, clients: 1, duration),
             () => [SerialLoad.Floor(floor, duration / 2)],
             () => SerialLoad.WriteToReader(few, duration),
-            () => BulkLoad.WriteAndRead(one.Many, recordBytes: 1000, duration),
+            () => BulkLoad.WriteAndRead([one.Many], recordBytes: 1000, duration),
         ];
         List<(string Row, double Value)> measured = [];
         foreach (var load in loads)

@@ -31,11 +31,11 @@ let private expectRecords (scene: Scene) key bytes (numbers: int list) =
         Expect.isTrue (List.map snd found = List.map (valueOf bytes) numbers) "the records"
     }
 
-/// Links four files with records of two partitions. Returns the partitions of the even and the odd records.
+/// Links four files with records of two topics. Returns the topics of the even and the odd records.
 let private linkTwo (scene: Scene) configs =
     task {
-        let! even = scene.Topic("bulk", configs, 2)
-        let odd = { even with Partition = 1 }
+        let! even = scene.Topic("even", configs)
+        let! odd = scene.Topic("odd", configs)
         do! write scene [ even; odd ] largeBytes [ 0..41 ]
         do! maintain scene
         Expect.equal (writtenBytes scene, scene.Shard.Replica.Current.State.Objects.Count) (0L, 4) "bytes and objects"
@@ -78,10 +78,10 @@ let tests =
                 "within a day", (fun (scene: Scene) -> scene.Live(hours 22.0) :> Threading.Tasks.Task)
                 "on request", (fun scene -> scene.Erase())
             ] do
-            inDirectory $"an emptied partition is erased {name}, and its neighbour stays" (fun scene ->
+            inDirectory $"a deleted topic is erased {name}, and its neighbour stays" (fun scene ->
                 task {
-                    let! even, odd = linkTwo scene []
-                    do! scene.DeleteBefore(odd, 21L)
+                    let! even, _ = linkTwo scene []
+                    let! _ = scene.Cluster.DeleteTopicsAsync([| ByName "odd" |], Rig.patience)
                     do! erase scene
                     do! scene.Expect(false, List.map label [ 1; 15; 39; 41 ])
                     do! scene.Start()
@@ -102,14 +102,14 @@ let tests =
                     do! expectRecords scene key largeBytes [ 0..41 ]
                 })
 
-        inDirectory "erasing a small topic does not rewrite its large neighbour" (fun scene ->
+        inDirectory "erasing a tiny topic does not rewrite its large neighbour" (fun scene ->
             task {
                 let! bulk = scene.Topic("bulk", [])
                 let! tiny = scene.Topic("tiny", [])
 
                 for number in 0..41 do
                     do! write scene [ bulk ] largeBytes [ number ]
-                    do! scene.Write(tiny, [ "k", "<secret>".PadRight(largeBytes / 9) ])
+                    do! scene.Write(tiny, [ "k", "<secret>" ])
 
                 do! maintain scene
                 let before = writtenBytes scene
@@ -131,17 +131,17 @@ let tests =
             Expect.isTrue (areLinked [ "retention.bytes", "1000" ] [ 0; 0 ]) "one partition"
             Expect.isFalse (areLinked [ "retention.bytes", "1000" ] [ 0; 1 ]) "two partitions"
 
-        for name, bytes, configs, isShared in
+        for name, bytes, configs in
             [
-                "small chunks", 20_000, [], false
-                "two equal topics", largeBytes, [], true
-                "a compacted topic", largeBytes, [ "cleanup.policy", "compact" ], false
+                "small chunks", 20_000, []
+                "topics of different retention", largeBytes, [ "retention.ms", "86400000" ]
+                "a topic with a size limit beside another", largeBytes, [ "retention.bytes", "1000000000" ]
+                "a compacted topic", largeBytes, [ "cleanup.policy", "compact" ]
             ] do
             inDirectory $"a file with {name} is merged instead" (fun scene ->
                 task {
-                    let! even = scene.Topic("even", configs, 2)
-                    let! other = scene.Topic("other", configs)
-                    let odd = if isShared then other else { even with Partition = 1 }
+                    let! even = scene.Topic("even", [])
+                    let! odd = scene.Topic("odd", configs)
                     do! write scene [ even; odd ] bytes [ 0..59 ]
                     do! maintain scene
                     Expect.all (scene.Shard.Partition even).Chunks _.Source.IsSegment "segments"
