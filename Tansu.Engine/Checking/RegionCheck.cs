@@ -32,6 +32,7 @@ internal sealed class RegionCheck
     private readonly string _rack;
     private readonly string _self;
     private readonly TimeSpan _lease;
+    private volatile bool _isRejected;
 
     public RegionCheck(IStore store, string rack, TimeSpan lease, CommonOptions options)
     {
@@ -58,25 +59,24 @@ internal sealed class RegionCheck
         return Known = new RegionList(_self, written);
     }
 
-    /// <summary>Rejects this rack without a race if the bucket says that it can serve only an older one.</summary>
+    /// <summary>Rejects a new rack without a race if the bucket says that it can serve only an older one.</summary>
+    /// <remarks>A rack that has run before may have replaced the others, so only a live one can reject it.</remarks>
     /// <exception cref="StoreRefusedException">The bucket's location type is not consistent across regions.</exception>
     public async Task AdmitAsync(CancellationToken cancellationToken)
     {
         var known = await ListAsync(cancellationToken);
-        if (known.Unchecked.FirstOrDefault(known.IsOlder) is { } other
-            && await ((IScratchLogs)_store).FindUnsafeLocationAsync(_rack, cancellationToken) is { } location)
+        if (!known.HasSelf
+            && known.Unchecked.FirstOrDefault() is { } other
+            && await FindUnsafeLocationAsync(cancellationToken) is { } reason)
         {
-            throw Unsafe(
-                await ReadRackAsync(other, cancellationToken),
-                _rack,
-                $"a {location} bucket of Tigris is not strongly consistent across regions");
+            throw Unsafe(await ReadRackAsync(other, cancellationToken), _rack, reason);
         }
     }
 
     /// <summary>Names this rack in the store, unless the latest listing has it. Returns whether it is new.</summary>
     public async Task<bool> AnnounceAsync(CancellationToken cancellationToken)
     {
-        if (Known.HasSelf)
+        if (Known.HasSelf || _isRejected)
         {
             return false;
         }
@@ -92,7 +92,16 @@ internal sealed class RegionCheck
     public async Task MeetAsync(
         CatalogLog catalog, ClusterNodes nodes, Peers? peers, string other, CancellationToken stopping)
     {
-        await AdmitAsync(stopping);
+        await ListAsync(stopping);
+
+        // A connection proves that the other rack is live, so the newer one need not wait for a race.
+        var asksFirst = Known.IsOlder(other)
+            && (peers?.Linked ?? []).Any(peer => peer.Card.Rack is { } name && RegionList.Hash(name) == other);
+        if (asksFirst && Known.IsUnchecked(other) && await RejectByLocationAsync(peers, other, stopping))
+        {
+            return;
+        }
+
         for (var attempt = 1; Known.IsUnchecked(other); attempt++)
         {
             var result = await RaceAsync(catalog, nodes, other, stopping);
@@ -103,9 +112,15 @@ internal sealed class RegionCheck
                 return;
             }
 
+            if (!asksFirst && attempt == 1 && await RejectByLocationAsync(peers, other, stopping))
+            {
+                return;
+            }
+
             if (wins + otherWins > RegionRace.Slots)
             {
-                await RejectNewerAsync(peers, other, rack, stopping);
+                const string Proof = "a broker in each rack created the same object, and the store confirmed both";
+                await RejectNewerAsync(peers, other, Proof, stopping);
                 return;
             }
 
@@ -180,16 +195,44 @@ internal sealed class RegionCheck
         }
     }
 
-    /// <summary>Acts on the proof that the store is unsafe. If both racks exited, neither would serve.</summary>
-    private async Task RejectNewerAsync(Peers? peers, string other, string rack, CancellationToken stopping)
+    /// <summary>Returns the reason if the bucket says that it is unsafe across regions.</summary>
+    private async Task<string?> FindUnsafeLocationAsync(CancellationToken cancellationToken) =>
+        await ((IScratchLogs)_store).FindUnsafeLocationAsync(_rack, cancellationToken) is { } location
+            ? $"a {location} bucket of Tigris is not strongly consistent across regions"
+            : null;
+
+    /// <summary>Acts on the bucket's location, now that another rack is live. Returns whether it is unsafe.</summary>
+    private async Task<bool> RejectByLocationAsync(Peers? peers, string other, CancellationToken stopping)
     {
-        const string Proof = "a broker in each rack created the same object, and the store confirmed both";
-        if (Known.IsOlder(other))
+        if (await FindUnsafeLocationAsync(stopping) is not { } reason)
         {
-            throw Unsafe(rack, _rack, Proof);
+            return false;
         }
 
-        var refusal = Unsafe(_rack, rack, Proof);
+        try
+        {
+            await RejectNewerAsync(peers, other, reason, stopping);
+            return true;
+        }
+        catch (StoreRefusedException) when (Known.IsOlder(other))
+        {
+            // The rack then counts as new, so its restarted brokers exit before they write to a log.
+            _isRejected = true;
+            await _store.Marks!.DeleteAsync([Folder + RegionList.RackPrefix + _self], stopping).AsTask().Settled();
+            throw;
+        }
+    }
+
+    /// <summary>Acts on the proof that the store is unsafe. If both racks exited, neither would serve.</summary>
+    private async Task RejectNewerAsync(Peers? peers, string other, string proof, CancellationToken stopping)
+    {
+        var rack = await ReadRackAsync(other, stopping);
+        if (Known.IsOlder(other))
+        {
+            throw Unsafe(rack, _rack, proof);
+        }
+
+        var refusal = Unsafe(_rack, rack, proof);
         _options.OnNotice?.Invoke($"{refusal.Message} The brokers in {rack} are expected to exit.");
 
         // Brokers up to version 0.5.0 exit only after a check that they began at their start.

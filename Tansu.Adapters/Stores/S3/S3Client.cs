@@ -289,9 +289,12 @@ internal sealed class S3Client : IAsyncDisposable
             return await RunAsync(new(Settings.Prefix), _server.FindUnsafeLocationAsync, cancellationToken)
                 .ConfigureAwait(false);
         }
-        catch (Exception) when (!cancellationToken.IsCancellationRequested)
+        catch (Exception error) when (!cancellationToken.IsCancellationRequested)
         {
             // Other servers reject the request, and a key may lack the permission.
+            Notice(
+                $"Skipping the check of the bucket's location type ({S3Errors.OneLine(error.Message)}). If this is a "
+                + "Global or Dual-region bucket of Tigris, run brokers in one region only (docs/guides/fly.md)");
             return null;
         }
     }

@@ -53,6 +53,7 @@ internal sealed class S3Driver(AWSCredentials credentials, AmazonS3Config config
             if (request.SubResources.Remove("policy"))
             {
                 request.AddSubResource("metadata");
+                request.Headers["Accept"] = "application/json";
             }
 
             return base.InvokeAsync<T>(executionContext);

@@ -5,7 +5,10 @@ namespace Tansu.Adapters.Stores;
 /// <summary>Reads a bucket's location type from the response to <c>GET /?metadata</c>, as Tigris's SDK does.</summary>
 internal static class TigrisLocation
 {
-    /// <summary>Returns the type if it is not consistent in all regions; null if it is, or is unknown.</summary>
+    private const string Unknown = "the response is not Tigris's JSON";
+
+    /// <summary>Returns the type if it is not consistent in all regions; null if it is.</summary>
+    /// <exception cref="InvalidDataException">The response does not show the type.</exception>
     public static string? FindUnsafe(string? metadata, string bucket)
     {
         try
@@ -15,7 +18,9 @@ internal static class TigrisLocation
             if (!root.TryGetProperty("object_regions", out var regions))
             {
                 // Global buckets may lack the field, but so does any response of another server.
-                return root.TryGetProperty("name", out var name) && name.ValueEquals(bucket) ? "Global" : null;
+                return root.TryGetProperty("name", out var name) && name.ValueEquals(bucket)
+                    ? "Global"
+                    : throw new InvalidDataException(Unknown);
             }
 
             // A Multi-region bucket has one value too, such as "eur".
@@ -28,7 +33,7 @@ internal static class TigrisLocation
         }
         catch (Exception error) when (error is JsonException or InvalidOperationException)
         {
-            return null;
+            throw new InvalidDataException(Unknown, error);
         }
     }
 }

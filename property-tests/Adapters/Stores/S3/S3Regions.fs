@@ -47,7 +47,11 @@ type private Scene(isSafe: bool) =
                     headers
 
             let! store =
-                S3Server.openFrom (mock.Endpoint region) { S3Server.at "test/x" with change = change }
+                S3Server.openFrom (mock.Endpoint region) {
+                    S3Server.at "test/x" with
+                        change = change
+                        options = StoreOptions(OnNotice = Action<string> notices.Enqueue)
+                }
 
             stores.Add store
             let lease = TimeSpan.FromSeconds leaseSeconds
@@ -103,6 +107,29 @@ let private requestsOfChecks (scene: Scene) = [
         if (defaultArg (request.query.TryFind "prefix") request.key).Contains "regions/" then
             request.region, request.method
 ]
+
+let private answerLocation (scene: Scene) status (metadata: string) =
+    scene.Mock.Rule <-
+        fun request ->
+            if
+                request.query.ContainsKey "metadata"
+                && request.headers.TryFind "accept" = Some "application/json"
+            then
+                Instead(LoopbackHttp.Reply(status, [], Text.Encoding.UTF8.GetBytes metadata))
+            else
+                Serve
+
+/// Leaves a Global bucket as 0.5.0 did after a move from lhr to syd. That version did not ask for the location.
+let private moveToSydney (scene: Scene) =
+    task {
+        for region, rack in [ 0, "lhr"; 1, "syd" ] do
+            let! cluster = scene.Start(region, rack, 9092, 30.0)
+            do! cluster.LeaveAsync(TimeSpan.FromMinutes 1.0)
+            do! cluster.StopAsync TimeSpan.Zero
+
+        scene.IsOnFly <- true
+        answerLocation scene 200 """{"name":"test"}"""
+    }
 
 /// Responses to Tigris's `GET /?metadata`, each with the location type that the error must name.
 let private locations: (string * bool * int * string * string option) list = [
@@ -173,19 +200,14 @@ let tests =
             scene $"a second region is admitted or rejected by the location: {name}" true (fun scene ->
                 task {
                     scene.IsOnFly <- isOnFly
-                    let reply = LoopbackHttp.Reply(status, [], Text.Encoding.UTF8.GetBytes metadata)
-
-                    scene.Mock.Rule <-
-                        fun request ->
-                            if request.query.ContainsKey "metadata" then
-                                Instead reply
-                            else
-                                Serve
-
+                    answerLocation scene status metadata
                     let! first = scene.Start(0, "lhr", 9092, 30.0)
                     do! first.LeaveAsync(TimeSpan.FromMinutes 1.0)
                     let second = scene.Start(1, "syd", 9093, 30.0)
                     let! _ = Task.WhenAny second
+
+                    let isSkipped = not (metadata.Contains "name")
+                    Expect.equal (scene.Notices.Contains "Skipping the check") isSkipped scene.Notices
 
                     match unsafeType with
                     | None -> Expect.isNull second.Exception "the start succeeds"
@@ -202,6 +224,41 @@ let tests =
                     let! again = scene.Start(0, "lhr", 9092, 0.5)
                     Expect.isFalse again.Completion.IsCompleted "the first region still starts"
                 })
+
+        scene
+            "an app that has moved starts on a Global bucket, even beside a live broker of its region"
+            true
+            (fun scene ->
+                task {
+                    do! moveToSydney scene
+                    let! first = scene.Start(1, "syd", 9092, 30.0)
+                    let! second = scene.Start(1, "syd", 9093, 0.5)
+
+                    do!
+                        eventually "the old region is silent" (fun () ->
+                            scene.Notices.Contains "no broker in rack lhr")
+
+                    Expect.isFalse (first.Completion.IsCompleted || second.Completion.IsCompleted) "both serve"
+                })
+
+        scene "of two known regions that are live on a Global bucket, the newer exits and stays out" true (fun scene ->
+            task {
+                do! moveToSydney scene
+                let! first = startInLondon scene
+
+                for _ in 1..2 do
+                    try
+                        let! second = scene.Start(1, "syd", 9093, 30.0)
+                        do! second.Completion.WaitAsync(TimeSpan.FromMinutes 1.0)
+                        failtest $"the broker serves; it said: {scene.Notices}"
+                    with :? StoreRefusedException as refusal ->
+                        Expect.stringContains refusal.Message "lhr and syd: a Global bucket" "the reason"
+
+                    Expect.hasCountOf scene.Kept 1u ((=) "x/regions/rack") "the newer region counts as new"
+
+                Expect.isFalse first.Completion.IsCompleted "the older region continues"
+                Expect.isFalse (List.contains "x/regions/passed" scene.Kept) "no pass is remembered"
+            })
 
         scene "a lone broker with a rack sends one list" true (fun scene ->
             task {
