@@ -29,6 +29,7 @@ internal sealed partial class PostgresSettings
     private readonly SslProtocols _tlsVersions;
     private readonly bool _usesSystemRoots;
     private readonly bool _withholdsCertificate;
+    private readonly string? _certificate;
 
     /// <summary>Combines parameters into settings.</summary>
     /// <exception cref="StoreRefusedException">The parameters contradict one another.</exception>
@@ -63,7 +64,10 @@ internal sealed partial class PostgresSettings
 
         _usesSystemRoots = parameters.Tls.RootCertificate == PostgresTls.SystemRoots;
         _tlsVersions = parameters.Tls.Versions;
-        _withholdsCertificate = parameters.Tls.WithholdsCertificate;
+
+        // libpq connects without a client certificate if its file does not exist.
+        _certificate = File.Exists(Driver.SslCertificate) ? Driver.SslCertificate : null;
+        _withholdsCertificate = parameters.Tls.WithholdsCertificate || _certificate != Driver.SslCertificate;
 
         // The driver accepts an interval only together with a time.
         Driver.TcpKeepAliveTime = parameters.KeepAliveSeconds;
@@ -133,6 +137,8 @@ internal sealed partial class PostgresSettings
         var settings = builder.ConnectionStringBuilder;
         settings.Host = address;
         settings.Port = host.Port;
+        settings.SslCertificate = _certificate;
+        PostgresVariables.HideUnusableFromDriver(hasCertificate: _certificate is not null);
         change?.Invoke(settings);
         if (settings.Password is null)
         {

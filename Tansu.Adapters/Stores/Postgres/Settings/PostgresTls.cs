@@ -10,7 +10,6 @@ internal sealed class PostgresTls
 {
     public const string SystemRoots = "system";
 
-    private bool _isUnchecked;
     private SslProtocols _highest;
 
     /// <summary>
@@ -18,6 +17,9 @@ internal sealed class PostgresTls
     /// default.
     /// </summary>
     public SslMode? Mode { get; private set; }
+
+    /// <summary>Whether the mode is <c>no-verify</c>, which ignores any CA file.</summary>
+    public bool IsUnchecked { get; private set; }
 
     /// <summary>The file of the authority's certificate, or <c>system</c>.</summary>
     public string? RootCertificate { get; set; }
@@ -54,7 +56,7 @@ internal sealed class PostgresTls
             ("no-verify", SslMode.Require),
             ("verify-ca", SslMode.VerifyCA),
             ("verify-full", SslMode.VerifyFull));
-        _isUnchecked = value == "no-verify";
+        IsUnchecked = value == "no-verify";
     }
 
     public void SetHighestVersion(string name, string value)
@@ -124,7 +126,7 @@ internal sealed class PostgresTls
 
             // Do as PostgreSQL's own clients: if the URL names an authority, that authority must have signed the
             // certificate.
-            Mode = Mode == SslMode.Require && RootCertificate is not null && !_isUnchecked ? SslMode.VerifyCA : Mode;
+            Mode = Mode == SslMode.Require && RootCertificate is not null && !IsUnchecked ? SslMode.VerifyCA : Mode;
         }
 
         driver.SslMode = Mode ?? SslMode.Prefer;

@@ -8,8 +8,24 @@ namespace Tansu.Adapters.Stores;
 /// <remarks>See https://www.postgresql.org/docs/current/libpq-envars.html.</remarks>
 internal sealed class PostgresVariables(PostgresParameters parameters, IReadOnlyList<PostgresHost> hosts)
 {
-    /// <summary>The names of the variables that have been applied.</summary>
+    /// <summary>The variables and default files that have been applied.</summary>
     public List<string> Applied { get; } = [];
+
+    /// <summary>
+    /// Unsets the process's variables that libpq treats as absent. The driver reads them itself and would fail, and no
+    /// setting of it overrides a variable with nothing.
+    /// </summary>
+    public static void HideUnusableFromDriver(bool hasCertificate)
+    {
+        foreach (var name in (ReadOnlySpan<string>)["PGSSLCERT", "PGSSLKEY", "PGSSLROOTCERT"])
+        {
+            if (Environment.GetEnvironmentVariable(name) is { } file
+                && (file.Length == 0 || (name == "PGSSLCERT" && !hasCertificate && !File.Exists(file))))
+            {
+                Environment.SetEnvironmentVariable(name, null);
+            }
+        }
+    }
 
     /// <summary>Applies the variables for encryption and authentication.</summary>
     /// <exception cref="StoreRefusedException">A variable is invalid, or requests an unsupported feature.</exception>
@@ -71,8 +87,7 @@ internal sealed class PostgresVariables(PostgresParameters parameters, IReadOnly
     private void ApplyTls()
     {
         var tls = parameters.Tls;
-        var isModeInUrl = tls.Mode is not null;
-        if (!isModeInUrl)
+        if (tls.Mode is null)
         {
             Apply("PGSSLMODE", "sslmode");
         }
@@ -96,9 +111,12 @@ internal sealed class PostgresVariables(PostgresParameters parameters, IReadOnly
         // With sslmode=require, libpq verifies the certificate only if the CA file exists.
         Apply("PGSSLROOTCERT", "sslrootcert", file =>
             tls.Mode != SslMode.Require || file == PostgresTls.SystemRoots || File.Exists(file) ? file : null);
-        if (!isModeInUrl && tls.Mode == SslMode.Require && File.Exists(LocalPaths.PostgresRootCertificate))
+        if (tls is { Mode: SslMode.Require, RootCertificate: null, IsUnchecked: false }
+            && SourceOf("PGSSLROOTCERT").Get("PGSSLROOTCERT") is null
+            && File.Exists(LocalPaths.PostgresRootCertificate))
         {
-            tls.RootCertificate ??= LocalPaths.PostgresRootCertificate;
+            tls.RootCertificate = LocalPaths.PostgresRootCertificate;
+            Applied.Add($"the CA in {tls.RootCertificate} (override it with sslrootcert)");
         }
 
         Apply("PGSSLCERT", "sslcert");
@@ -115,13 +133,14 @@ internal sealed class PostgresVariables(PostgresParameters parameters, IReadOnly
         }
     }
 
+    // Shared credentials keep the settings that protect them.
+    private StoreEnvironment SourceOf(string variable) =>
+        parameters.Variables.Get(variable) is null ? parameters.Variables.Credentials : parameters.Variables;
+
     /// <summary>Sets a parameter from a variable, unless the URL has it or the conversion returns null.</summary>
     private void Apply(string variable, string parameter, Func<string, string?>? convert = null)
     {
-        // Shared credentials keep the settings that protect them.
-        var source = parameters.Variables.Get(variable) is null
-            ? parameters.Variables.Credentials
-            : parameters.Variables;
+        var source = SourceOf(variable);
         if (!parameters.Has(parameter)
             && source.Get(variable) is { } text
             && (convert is null ? text : convert(text)) is { } value)

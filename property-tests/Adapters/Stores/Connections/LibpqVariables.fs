@@ -175,6 +175,7 @@ let private likePsql =
             "PGTARGETSESSIONATTRS=read-write"
             "PGSSLMINPROTOCOLVERSION=tlsv1.3 PGSSLMODE=require"
             "PGSSLCRL=/missing"
+            "PGSSLCERT=/missing PGSSLKEY=/missing"
             "PGHOST=/missing PGPORT=1 PGDATABASE=missing"
         ]
 
@@ -208,13 +209,38 @@ let private unprefixed = [
         Expect.isMatch (inProcess byName "PGSSLROOTCERT=system") "exit 1.*chain.*PGSSLROOTCERT" "an unknown CA"
     }
 
-    test "PGSSLMODE=require verifies against the CA file in the home directory" {
-        use home = new RealBroker.Scratch()
+    test "the home directory's CA, empty variables and missing files count as in psql" {
+        use scratch = new RealBroker.Scratch()
         use other = new Shipping.Surroundings.Authority()
-        Directory.CreateDirectory $"{home.Path}/.postgresql" |> ignore
-        other.WriteTo $"{home.Path}/.postgresql/root.crt"
-        let url = withTls.Value.Url "postgres"
-        Expect.isMatch (inProcess url $"PGSSLMODE=require HOME={home.Path}") "exit 1.*certificate" "another CA"
+
+        let rootOf (home: string) =
+            Directory.CreateDirectory($"{scratch.Path}/{home}/.postgresql").FullName
+            + "/root.crt"
+
+        other.WriteTo(rootOf "wrong")
+        File.Copy($"{withTls.Value.Directory}/ca.crt", rootOf "right")
+        let _, url = withTls.Value.NewOwnedDatabase().Result
+
+        for home, query, variables, expected in
+            [
+                "wrong", "", "PGSSLMODE=require", "exit 1.*certificate.*root.crt"
+                "wrong", "?sslmode=require", "", "exit 1.*certificate.*root.crt"
+                "wrong", "?sslmode=require", "PGSSLROOTCERT=/missing", "exit 0"
+                "right", "?sslmode=require", "", "exit 0"
+                "right", "?sslmode=verify-ca", "PGSSLCERT= PGSSLKEY= PGSSLROOTCERT=", "exit 0"
+                "none", "?sslmode=require", "PGSSLCERT=/missing", "exit 0"
+                "none", "?sslmode=require&sslcert=/missing", "", "exit 0"
+                "none", "?sslmode=require", "PGSSLKEY=/missing PGSSLCERT=" + rootOf "right", "exit 1.*PGSSLKEY"
+            ] do
+            let given = $"{variables} HOME={scratch.Path}/{home}"
+
+            let psql =
+                (RealBroker.runBy [ "psql" ] scratch.Path (variablesOf given) [ url + query; "-c"; "" ]).Result
+
+            Expect.equal (psql.exitCode = 0) (expected = "exit 0") $"psql with {query} {given}: {psql.error}"
+            Expect.isMatch (inProcess (url + query) given) expected $"{query} {given}"
+
+        Expect.stringStarts (inProcess $"{url}?sslmode=no-verify" $"HOME={scratch.Path}/wrong") "exit 0" "no-verify"
     }
 
     test "a pooler that ignores PGOPTIONS prevents a new cluster, but not an existing one" {
