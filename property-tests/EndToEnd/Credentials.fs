@@ -175,6 +175,10 @@ source_profile = keys
 role_arn = {role}
 source_profile = keys
 mfa_serial = arn:aws:iam::123456789012:mfa/somebody
+[profile regional]
+region = eu-west-1
+[profile partial]
+role_arn = {role}
 [sso-session office]
 sso_region = eu-west-1
 sso_start_url = https://office.example/start
@@ -334,6 +338,20 @@ let tests =
             [ "AWS_PROFILE", "office" ])
         works "a container's role" "ASIAGIVEN" container
         works "an instance's role" "ASIAGIVEN" (fun _ _ -> [])
+        for variable in [ "AWS_PROFILE"; "AWS_DEFAULT_PROFILE" ] do
+            works $"a container's role if {variable} has only a region" "ASIAGIVEN" (fun scratch issuer ->
+                (variable, "regional") :: container scratch issuer)
+
+            works $"an instance's role if {variable} has only a region" "ASIAGIVEN" (fun scratch _ ->
+                write scratch ".aws/credentials" (profiles.Replace("profile keys", "default"))
+                |> ignore
+
+                [ variable, "regional" ])
+        isRefused "a profile with an incomplete identity" [ "AWS_PROFILE is partial" ] (profile "partial")
+        isRefused "a profile with only a region, and no role" [ "No AWS credentials" ] (fun _ _ -> [
+            "AWS_PROFILE", "regional"
+            "AWS_EC2_METADATA_DISABLED", "true"
+        ])
         isRefused
             "a role that does not trust the web identity"
             [ role; "trusts somebody else"; "AWS_ROLE_ARN" ]

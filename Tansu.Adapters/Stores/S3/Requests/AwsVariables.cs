@@ -99,6 +99,12 @@ internal static class AwsVariables
     public static string? ProfileOf(StoreEnvironment environment) =>
         environment.Get("AWS_PROFILE") ?? environment.Get("AWS_DEFAULT_PROFILE");
 
+    /// <summary>Returns the selected profile's region, which the driver misses with AWS_DEFAULT_PROFILE.</summary>
+    public static string? ProfileRegionOf(StoreEnvironment environment) =>
+        ProfileOf(environment) is { } name && new CredentialProfileStoreChain().TryGetProfile(name, out var profile)
+            ? profile.Region?.SystemName
+            : null;
+
     /// <summary>Reads a switch as AWS's tools do, for which any other value means false.</summary>
     public static bool IsTrue(StoreEnvironment environment, string name) =>
         string.Equals(environment.Get(name), "true", StringComparison.OrdinalIgnoreCase);

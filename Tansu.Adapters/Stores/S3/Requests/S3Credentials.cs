@@ -109,12 +109,12 @@ internal static class S3Credentials
         try
         {
             return asksInstance
-                ? OfInstance()
+                ? OfInstance(hasProfile: AwsVariables.ProfileOf(environment) is not null)
                 : throw new StoreRefusedException(
                     "No AWS credentials were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE. "
                     + "For the role of an EC2 instance, set AWS_EC2_METADATA_DISABLED=false.");
         }
-        catch (AmazonClientException missing)
+        catch (Exception missing) when (missing is AmazonClientException or IOException)
         {
             throw new StoreRefusedException(
                 "No AWS credentials were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or run where a profile (AWS_PROFILE), a web identity, or a "
@@ -131,9 +131,10 @@ internal static class S3Credentials
     }
 
     /// <summary>The driver's default source is a singleton whose cache cannot be cleared, so it is used once.</summary>
-    private static S3NamedCredentials OfInstance()
+    private static S3NamedCredentials OfInstance(bool hasProfile)
     {
-        AWSCredentials? first = DefaultAWSCredentialsIdentityResolver.GetCredentials();
+        // The default source searches the profiles again, and could use the keys of one that is not selected.
+        AWSCredentials? first = hasProfile ? ReadInstanceRole() : DefaultAWSCredentialsIdentityResolver.GetCredentials();
         return new S3NamedCredentials(
             () => Interlocked.Exchange(ref first, null) ?? ReadInstanceRole(),
             "Cannot get credentials for the instance's role",
@@ -161,7 +162,11 @@ internal static class S3Credentials
         var profiles = new CredentialProfileStoreChain();
         if (!profiles.TryGetProfile(name, out var profile) || !profile.CanCreateAWSCredentials)
         {
-            return chosen is null
+            // As in the AWS CLI, a profile with only settings such as the region leaves the identity to the machine.
+            var hasNoIdentity = profile?.Options is { } options
+                && (options.AccessKey ?? options.SecretKey ?? options.RoleArn ?? options.WebIdentityTokenFile
+                    ?? options.CredentialProcess ?? options.SsoAccountId ?? options.SsoRoleName) is null;
+            return chosen is null || (hasNoIdentity && !environment.HasPrefix)
                 ? null
                 : throw new StoreRefusedException(
                     $"{variable} is {name}, but {SharedCredentialsFile.DefaultFilePath} and "

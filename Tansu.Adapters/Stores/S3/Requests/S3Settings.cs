@@ -136,6 +136,7 @@ internal sealed record S3Settings(string Bucket, string Prefix, Uri? Endpoint, s
     /// <summary>Returns the given region, or else that of the profile or the instance.</summary>
     private static string RegionOf(string? given) =>
         (given is null ? FallbackRegionFactory.GetRegionEndpoint() : RegionEndpoint.GetBySystemName(given))?.SystemName
+        ?? AwsVariables.ProfileRegionOf(StoreEnvironment.OfProcess)
         ?? throw new StoreRefusedException("No AWS region is configured; set AWS_REGION to the bucket's region.");
 
     private AmazonS3Config ConfigFor(S3Provider provider, HttpMessageHandler sender)
