@@ -26,7 +26,9 @@ internal sealed class PeerTrust(X509Certificate2Collection? trusted, string sett
         if (trusted is not null)
         {
             policy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-            policy.CustomTrustStore.AddRange(trusted);
+
+            // .NET prefers this store to the peer's chain, which may have the renewal of an intermediate CA.
+            policy.CustomTrustStore.AddRange(trusted.Where(static one => !IsOutdatedIntermediate(one)).ToArray());
 
             // A peer need not send an intermediate CA that is trusted.
             policy.ExtraStore.AddRange(trusted);
@@ -57,6 +59,13 @@ internal sealed class PeerTrust(X509Certificate2Collection? trusted, string sett
         var problems = anchor == 0
             ? FlagsOf(chain.ChainElements[0].ChainElementStatus) & X509ChainStatusFlags.NotTimeValid
             : flags & ~NoRoot;
+
+        // As in Java, the dates of a trusted intermediate CA do not matter.
+        if (anchor > 0 && IsOutdatedIntermediate(path[anchor]) && path.Count(IsOutdated) == 1)
+        {
+            problems &= ~X509ChainStatusFlags.NotTimeValid;
+        }
+
         if (problems != X509ChainStatusFlags.NoError)
         {
             return Describe(problems, path);
@@ -69,12 +78,18 @@ internal sealed class PeerTrust(X509Certificate2Collection? trusted, string sett
     private bool IsTrusted(X509Certificate2 certificate) =>
         trusted is not null && trusted.Any(one => one.RawDataMemory.Span.SequenceEqual(certificate.RawDataMemory.Span));
 
+    private static bool IsOutdated(X509Certificate2 certificate) =>
+        certificate.NotAfter.ToUniversalTime() < DateTime.UtcNow
+        || certificate.NotBefore.ToUniversalTime() > DateTime.UtcNow;
+
+    private static bool IsOutdatedIntermediate(X509Certificate2 certificate) =>
+        IsOutdated(certificate) && certificate.Subject != certificate.Issuer;
+
     private string Describe(X509ChainStatusFlags problems, X509Certificate2[] path)
     {
-        var now = DateTime.Now;
-        if (Array.Find(path, one => one.NotAfter < now || one.NotBefore > now) is { } outdated)
+        if (Array.Find(path, IsOutdated) is { } outdated)
         {
-            return outdated.NotAfter < now
+            return outdated.NotAfter < DateTime.Now
                 ? $"has expired: {outdated.Subject} expired on {Utc(outdated.NotAfter)}"
                 : $"is not valid yet: {outdated.Subject} is valid only from {Utc(outdated.NotBefore)}";
         }

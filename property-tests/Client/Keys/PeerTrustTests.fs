@@ -35,8 +35,22 @@ let private issueOn (curve: string) (name: string) (extensions: X509Extension li
 
 let private issue = issueOn "nistP256"
 
-let private problemOf (trusted: X509Certificate2) (sent: X509Certificate2 list) =
-    let trust = PeerTrust(X509Certificate2Collection trusted, "the setting", true)
+/// The expired predecessor of a chain's first certificate, with the same name and key.
+let private expired (chain: X509Certificate2 list) =
+    let issuer = defaultArg (List.tryItem 1 chain) chain.Head
+
+    let request =
+        CertificateRequest(chain.Head.SubjectName, chain.Head.PublicKey, HashAlgorithmName.SHA256)
+
+    Seq.iter request.CertificateExtensions.Add chain.Head.Extensions
+    let generator = X509SignatureGenerator.CreateForECDsa(issuer.GetECDsaPrivateKey())
+    let now = DateTimeOffset.UtcNow
+    request.Create(issuer.SubjectName, generator, now.AddDays -9.0, now.AddDays -2.0, [| 2uy |])
+
+let private problemOf (trusted: X509Certificate2 list) (sent: X509Certificate2 list) =
+    let trust =
+        PeerTrust(X509Certificate2Collection(Array.ofList trusted), "the setting", true)
+
     use chain = new X509Chain(ChainPolicy = trust.NewPolicy())
     chain.ChainPolicy.ExtraStore.AddRange(Array.ofList sent.Tail)
 
@@ -46,7 +60,7 @@ let private problemOf (trusted: X509Certificate2) (sent: X509Certificate2 list) 
         trust.ProblemOf(chain, SslPolicyErrors.RemoteCertificateChainErrors)
 
 let private expectProblem (trusted: X509Certificate2 list) (reason: string) sent =
-    Expect.stringContains $"{problemOf trusted.Head sent}" reason "the reason"
+    Expect.stringContains $"{problemOf [ trusted.Head ] sent}" reason "the reason"
 
 let tests =
     testList "trust in peers" [
@@ -56,7 +70,24 @@ let tests =
                 [] |> issue "root" [ isCa ] |> issue "issuing" [ isCa ] |> issue "peer" []
 
             for trusted in chain do
-                Expect.isNull (problemOf trusted chain) trusted.Subject
+                Expect.isNull (problemOf [ trusted ] chain) trusted.Subject
+
+        testCase "only a trusted intermediate CA may be expired, and it does not hide its renewal"
+        <| fun () ->
+            let root = issue "root" [ isCa ] []
+            let renewed = issue "issuing" [ isCa ] root
+            let peer = issue "peer" [] renewed
+            let old = expired renewed
+            Expect.isNull (problemOf (old :: root) peer) "the renewed CA"
+
+            for trusted, above in List.allPairs [ [ old ]; old :: root ] [ []; [ old ]; old :: root ] do
+                Expect.isNull (problemOf trusted (peer.Head :: above)) $"{trusted.Length} trusted, {above.Length} sent"
+                Expect.stringContains $"{problemOf trusted (expired peer :: above)}" "CN=peer expired" "an expired peer"
+                let forged = issue "issuing" [ isCa ] [] |> issue "peer" []
+                Expect.isNotNull (problemOf trusted (forged.Head :: above)) "another issuer of that name"
+
+            [ peer.Head; old ] |> expectProblem root "CN=issuing expired"
+            [ peer.Head; renewed.Head ] |> expectProblem [ expired root ] "CN=root expired"
 
         testCase "a certificate with the name and serial number of a trusted one is rejected"
         <| fun () ->
@@ -67,7 +98,7 @@ let tests =
         testCase "a trusted certificate that is no CA cannot issue others"
         <| fun () ->
             let peer = [] |> issue "root" [ isCa ] |> issue "peer" []
-            Expect.isNotNull (problemOf peer.Head (issue "other" [] peer)) "the reason"
+            Expect.isNotNull (problemOf [ peer.Head ] (issue "other" [] peer)) "the reason"
             let unmarked = issue "root" [ signsOnlyCertificates ] []
             issue "peer" [] unmarked |> expectProblem unmarked "CA:TRUE"
 
