@@ -45,7 +45,8 @@ internal static class ConsoleTools
             "bootstrap-server command-config consumer.config topic partition offset group max-messages timeout-ms "
             + "isolation-level formatter property formatter-property consumer-property command-property "
             + "include whitelist key-deserializer value-deserializer",
-            "from-beginning");
+            "from-beginning",
+            newer: "include");
         var source = flags.OneOf("topic include whitelist");
         var pattern = source == "topic" ? null : new TopicPattern(flags.Require(source));
         if (pattern is not null)

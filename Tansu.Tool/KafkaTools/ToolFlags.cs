@@ -12,8 +12,9 @@ internal sealed class ToolFlags
     /// <param name="valued">The flags with a value, without dashes and separated by spaces.</param>
     /// <param name="switches">The flags without a value, in the same form.</param>
     /// <param name="optional">The flags that take the next argument unless it is a flag.</param>
+    /// <param name="newer">The flags that leave a shared prefix to an older flag, so that scripts keep working.</param>
     /// <exception cref="ToolUsageException">A flag is unknown, or lacks its value.</exception>
-    public ToolFlags(string[] arguments, string valued, string switches = "", string optional = "")
+    public ToolFlags(string[] arguments, string valued, string switches = "", string optional = "", string newer = "")
     {
         var (withValue, all) = (valued.Split(' '), $"{valued} {switches} {optional}".TrimEnd().Split(' '));
         for (var index = 0; index < arguments.Length; index++)
@@ -25,8 +26,10 @@ internal sealed class ToolFlags
             }
 
             var parts = arguments[index].TrimStart('-').Split('=', 2);
+            var matching = Array.FindAll(all, one => one.StartsWith(parts[0], StringComparison.Ordinal));
             var name = all.Contains(parts[0]) ? parts[0]
-                : Array.FindAll(all, one => one.StartsWith(parts[0], StringComparison.Ordinal)) is [var only] ? only
+                : matching is [var only] ? only
+                : matching.Except(newer.Split(' ')).ToArray() is [var older] ? older
                 : throw new ToolUsageException($"--{parts[0]} is not supported here");
             var takesNext = withValue.Contains(name)
                 || (optional.Split(' ').Contains(name) && arguments.ElementAtOrDefault(index + 1) is [not '-', ..]);

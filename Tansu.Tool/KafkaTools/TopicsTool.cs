@@ -20,7 +20,8 @@ internal sealed class TopicsTool(string[] arguments, ToolContext context)
     private readonly ToolFlags _flags = new(
         arguments,
         $"{ToolContext.ClusterFlags} topic partitions replication-factor config",
-        $"{Actions} {Filters} topics-with-overrides if-exists if-not-exists exclude-internal");
+        $"{Actions} {Filters} topics-with-overrides if-exists if-not-exists exclude-internal",
+        newer: $"{Filters} topics-with-overrides");
 
     /// <summary>Runs the action, and returns the exit code. As in Kafka, a failure goes to standard output.</summary>
     public async Task<int> RunAsync()

@@ -80,6 +80,25 @@ let tests =
                 Expect.equal ended exitCode line
                 Expect.stringContains output part line
 
+        testCase "an abbreviation keeps its meaning beside newer flags"
+        <| fun () ->
+            use scratch = new Scratch()
+            use broker = start scratch
+
+            for line, part in
+                [
+                    "topics --create --top a --config retention.ms=-1", "Created topic a."
+                    "topics --a --t a --partitions 2", ""
+                    "topics --describe --topics", "PartitionCount: 2"
+                    "topics --de --topic a", "--de is not supported"
+                    "console-consumer --top a --i read_committed --timeout-ms 1", "total of 0"
+                ] do
+                let words =
+                    $"kafka-tool kafka-{line} --bootstrap-server {broker.Bootstrap}".Split ' '
+
+                let ended = (run scratch.Path [] (List.ofArray words)).Result
+                ended.output + ended.error |> has [ part ]
+
         testCase "the console consumer skips the parts of a properties file that cannot apply"
         <| fun () ->
             use scratch = new Scratch()
