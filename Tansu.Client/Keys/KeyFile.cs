@@ -121,9 +121,12 @@ internal sealed class KeyFile
         }
         catch (Exception failure) when (PasswordCiphers.IsBadData(failure))
         {
+            // Without a password, a JKS file is not verified, and an intact PKCS #12 file fails only at its MAC.
+            var reason = _password is not null ? "the file is corrupt, or its password is wrong"
+                : failure is CryptographicException && Pkcs12Keystore.Matches(bytes) ? "its password is missing"
+                : "the file is corrupt, or its password is missing";
             throw Error(
-                $"the file is corrupt, or its password is {(_password is null ? "missing" : "wrong")}: "
-                + "a truststore needs ssl.truststore.password, and a keystore needs ssl.keystore.password",
+                $"{reason}: a truststore needs ssl.truststore.password, and a keystore needs ssl.keystore.password",
                 failure);
         }
     }

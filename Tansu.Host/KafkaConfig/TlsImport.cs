@@ -61,7 +61,24 @@ internal sealed class TlsImport(KafkaSettings settings, ListenerSpec[] listeners
         {
             settings.Set(BrokerFlags.TlsClientAuthentication, auth);
             settings.Set(BrokerFlags.TlsClientCa, truststore);
+            if (given is null && auth == general && settings.Own(BrokerFlags.TlsClientAuthentication) is null)
+            {
+                ExplainDefault(hasTruststore: (truststore?.Value ?? settings.Own(BrokerFlags.TlsClientCa)) is not null);
+            }
         }
+    }
+
+    /// <summary>Older Bitnami images ask for no certificate, so their users do not expect the default.</summary>
+    private void ExplainDefault(bool hasTruststore)
+    {
+        const string Default = "TLS clients need a certificate from the truststore, which is Bitnami's default. "
+            + "Set KAFKA_TLS_CLIENT_AUTH=none to admit clients without one";
+        if (!hasTruststore)
+        {
+            throw new KafkaConfigException($"{Default}, or set ssl.truststore.location");
+        }
+
+        settings.Warnings.Add($"{Default}, or KAFKA_TLS_CLIENT_AUTH=required to confirm the default");
     }
 
     private KafkaSetting? Named(string store)

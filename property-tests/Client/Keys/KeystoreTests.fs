@@ -58,6 +58,9 @@ let private javaStores (extension: string) =
             expectError "set ssl.key.password" (fun () -> servedFrom path "store-secret" null)
             expectError "check ssl.key.password" (fun () -> servedFrom path "store-secret" "no-secret")
 
+            if extension = "p12" then
+                expectError ".p12: its password is missing" (fun () -> trustedIn path null)
+
         testCase "a truncated or changed file is rejected"
         <| fun () ->
             let bytes = File.ReadAllBytes path

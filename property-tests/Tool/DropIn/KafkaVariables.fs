@@ -170,6 +170,13 @@ let tests =
             let pem = save scratch "certs/kafka.keystore.pem" ""
             let file = save scratch "own.properties" $"ssl.keystore.location={jks}"
 
+            let importWith (given: string) =
+                import (kafka $"CFG_LISTENERS=SSL://:1 MOUNTED_CONF_DIR={scratch.Path} {given}")
+
+            let remedy = "KAFKA_TLS_CLIENT_AUTH=none"
+            Expect.throwsC (fun () -> importWith "TLS_TYPE=JKS" |> ignore) (_.Message >> has [ remedy; "truststore" ])
+            save scratch "certs/kafka.truststore.jks" "" |> ignore
+
             for given, keystore, isRequired in
                 [
                     "TLS_TYPE=JKS", jks, true
@@ -177,12 +184,14 @@ let tests =
                     $"CFG_SSL_KEYSTORE_LOCATION={jks}", jks, true
                     $"CONFIG={file}", jks, false
                     "TLS_CLIENT_AUTH=none", jks, false
+                    "TLS_CLIENT_AUTH=required", jks, true
                     "TLS_SSL_CLIENT_AUTH=none", jks, false
                     "TLS_CLIENT_AUTH=none TLS_SSL_CLIENT_AUTH=required", jks, true
                 ] do
-                let found =
-                    (import (kafka $"CFG_LISTENERS=SSL://:1 MOUNTED_CONF_DIR={scratch.Path} {given}")).Variables
-
+                let imported = importWith given
+                let found = imported.Variables
+                let isDefault = isRequired && not (given.Contains "CLIENT_AUTH")
+                Expect.equal (imported.Warnings |> Seq.exists _.Contains(remedy)) isDefault given
                 let expected = if isRequired then true, "required" else false, null
                 Expect.equal found["TLS_CERTIFICATE"] keystore given
                 Expect.equal (found.TryGetValue "TLS_CLIENT_AUTH") expected given
