@@ -7,10 +7,10 @@ open System.Text.RegularExpressions
 /// Reads single values. An error says what is allowed.
 module internal Value =
     let clusterId (text: string) : Result<string | null, string> =
-        if Regex.IsMatch(text, @"^[A-Za-z0-9._-]{1,100}\z") then
+        if Regex.IsMatch(text, @"^[A-Za-z0-9._+/=-]{1,100}\z") then
             Ok text
         else
-            Error "1 to 100 letters, digits, '.', '_' or '-'"
+            Error "1 to 100 letters, digits, '.', '_', '-', '+', '/' or '='"
 
     let endpointOn (defaultPort: int) (lowestPort: int) (text: string) : Result<Endpoint, string> =
         let allowed = $"tcp://host:port with a port from {lowestPort} to 65535"
