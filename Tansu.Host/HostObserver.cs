@@ -52,16 +52,16 @@ internal sealed class HostObserver(
     {
         var options = broker.Settings.Options;
         outOfMemory.OnStarted(isDurable: options.Get(BrokerFlags.StorageEngine) is not ("memory://" or "null://"));
+        await tasks.RunOnceAsync(broker).ConfigureAwait(false);
         var isProtected = options.Tls.ClientAuth != TlsClientAuth.None
             || options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None;
         if (isProtected && broker.Authorizer is AclAuthorizer { IsOpenToAll: true })
         {
             broker.Log.Warning(
-                "Every client that can connect has full access: no listener requires authentication, and there are no "
-                + "super users and no ACLs. Set SUPER_USERS, for example to User:CN=root");
+                "Every client that can connect has full access, because there are no ACLs. {Remedy:l}",
+                broker.Settings.Acls.RemedyIfOpen);
         }
 
-        await tasks.RunOnceAsync(broker).ConfigureAwait(false);
         _surveys = WebWiring.SurveysOf(
             broker, listeners, metrics, () => tls?.Certificates.EndingSoon(DateTimeOffset.UtcNow));
         return HandlerList.Create(broker, _surveys.Surveyor);

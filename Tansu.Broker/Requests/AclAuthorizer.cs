@@ -40,6 +40,14 @@ internal sealed record AclSettings
     /// </summary>
     public bool IsOpenWithoutAcls => AllowsWithoutAcl ?? (!HasLogin && SuperUsers.IsEmpty);
 
+    /// <summary>The sentence that says how to end <see cref="IsOpenWithoutAcls"/>.</summary>
+    public string RemedyIfOpen => "To restrict access, " + (AllowsWithoutAcl, SuperUsers.IsEmpty) switch
+    {
+        (true, true) => "restart the brokers with SUPER_USERS and ALLOW_EVERYONE_IF_NO_ACL_FOUND=false",
+        (true, false) => "restart the brokers with ALLOW_EVERYONE_IF_NO_ACL_FOUND=false",
+        _ => "create an ACL, or restart the brokers with SUPER_USERS",
+    };
+
     /// <summary>The settings in force. A broker that lacks those which closed the cluster does not open it.</summary>
     public AclSettings Within(SecurityState security) =>
         Security.isClosed(security) && !ClosesCluster && !OpensCluster ? this with { AllowsWithoutAcl = false } : this;
@@ -112,7 +120,7 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
             if (_current is null || !_current.AreBy(security) || _current.IsFull)
             {
                 var next = AclVerdicts.By(settings, security, _current);
-                if (_current is not null && next.DescribeOpening(_current) is { } opening)
+                if (_current is not null && next.DescribeOpening(_current, settings) is { } opening)
                 {
                     OnOpened?.Invoke(opening);
                 }

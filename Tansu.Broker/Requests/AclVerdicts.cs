@@ -62,13 +62,13 @@ internal sealed class AclVerdicts
     }
 
     /// <summary>Says what is open to everybody now, and was not by earlier verdicts; null if nothing is.</summary>
-    public string? DescribeOpening(AclVerdicts before)
+    public string? DescribeOpening(AclVerdicts before, AclSettings settings)
     {
         if (IsOpen && !before.IsOpen)
         {
             return $"{(before.HasAcls ? "The last ACL was deleted" : "A broker was started with --open-cluster")}, "
-                + "so every client that can connect may now read, write and delete everything. To restrict access, "
-                + "create an ACL, or restart the brokers with SUPER_USERS or ALLOW_EVERYONE_IF_NO_ACL_FOUND=false";
+                + "so every client that can connect may now read, write and delete everything. "
+                + settings.RemedyIfOpen;
         }
 
         if (_allowsWithoutAcl && !before._allowsWithoutAcl)

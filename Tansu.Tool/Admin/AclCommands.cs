@@ -20,7 +20,8 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
     /// <summary>The warning after the deletion that has opened a cluster.</summary>
     public const string LastAclWarning =
         "that was the last ACL, so the cluster is open: every client that can connect may read, write and delete "
-        + "everything. To restrict access, create an ACL, or restart the brokers with SUPER_USERS";
+        + "everything. To restrict access, restart the brokers with SUPER_USERS and "
+        + "ALLOW_EVERYONE_IF_NO_ACL_FOUND=false";
 
     /// <summary>The number of a filter that lets everything pass.</summary>
     private const sbyte AnyNumber = 1;
