@@ -86,6 +86,9 @@ internal sealed class BrokerCore(
     /// <summary>A description of the store for the start line and DescribeLogDirs, without secrets.</summary>
     public string StoreDescription { get; init; } = "memory";
 
+    /// <summary>Whether other brokers can use the store at the same time.</summary>
+    public bool IsStoreShared { get; init; } = true;
+
     /// <summary>The store, if it is on S3 or Azure, which charge for requests.</summary>
     public IStore? Bucket { get; init; }
 

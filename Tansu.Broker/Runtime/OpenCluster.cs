@@ -107,6 +107,7 @@ internal sealed class OpenCluster(string url, IStore store, BrokerCore core, Tas
                 {
                     Authorizer = AuthorizerOf(cluster, ports.Settings, log),
                     StoreDescription = stores.Description,
+                    IsStoreShared = store.Limits.IsShared,
                     StoreMeasures = measures,
                     Bucket = store.Requests is null ? null : store,
                     IsStoreSlow = () => store.Requests is not null || (store.Limits.IsReadingFree && !IsNear(measures)),

@@ -17,11 +17,9 @@ type internal StartupFacts = {
     IsPresent: bool
     /// Whether the entry grants access, raises a quota or deletes records.
     IsRisky: bool
-    /// Whether the entry is a user or an Allow ACL that was deleted.
-    IsRevoked: bool
     /// Whether the cluster's value has changed while this broker waited for a failover.
     IsOvertaken: bool
-    /// Whether the entry is a password, and the current one comes from a command or may be newer.
+    /// Whether the entry undoes a revocation, or replaces a password that comes from a command or may be newer.
     ReplacesCommand: bool
 }
 
@@ -40,13 +38,13 @@ type StartupVerdict =
 /// The rule for all settings from startup (decision 0083).
 [<RequireQualifiedAccess>]
 module internal StartupRule =
-    /// Applies each entry once. If two histories leave the same facts, chooses the result that grants less access.
-    let decide (facts: StartupFacts) =
+    /// Applies each entry once. Only a store that brokers share has rollouts, in which a file may be outdated.
+    let decide (isShared: bool) (facts: StartupFacts) =
         match facts.Novelty with
         | _ when facts.IsPresent -> StartupVerdict.Present
-        | _ when facts.IsRevoked || facts.IsOvertaken -> StartupVerdict.Withhold
+        | _ when facts.IsOvertaken -> StartupVerdict.Withhold
         | Novelty.Unchanged -> StartupVerdict.Withhold
-        | Novelty.Returned when facts.IsRisky -> StartupVerdict.Withhold
+        | Novelty.Returned when isShared && facts.IsRisky -> StartupVerdict.Withhold
         | Novelty.Returned -> StartupVerdict.ApplyAndWarn
         | Novelty.Unseen when facts.ReplacesCommand -> StartupVerdict.ApplyAndWarn
         | Novelty.Unseen -> StartupVerdict.Apply

@@ -18,9 +18,10 @@ type StartupDecision = {
         decision.StartupVerdict.IsApply || decision.StartupVerdict.IsApplyAndWarn
 
 /// Reads the facts for `StartupRule` from the metadata log's state, for the entries of one flag. `first` is the state
-/// that the process read first, perhaps hours before a failover let it write.
+/// that the process read first, perhaps hours before a failover let it write. `isShared` says whether several brokers
+/// can use the store.
 [<Sealed>]
-type StartupSettings(flag: string, first: CatalogState, state: CatalogState) =
+type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: CatalogState) =
     let trail = Audit.all state.Trail
     let recorded = Fingerprints.read flag trail
     let recordedFirst = Fingerprints.read flag (Audit.all first.Trail)
@@ -45,21 +46,18 @@ type StartupSettings(flag: string, first: CatalogState, state: CatalogState) =
     let isReplaced one =
         isSeen one && List.last (valuesOf one) <> one.SettingValue
 
-    /// The keys of the Allow ACLs that the trail mentions. If the cluster lacks such an ACL, it was revoked.
-    let grantedAcls =
-        set [
-            for { Change = change } in trail do
-                if CatalogAudit.isOfAllowAcl change then
-                    (Fingerprints.ofAclChange change).SettingKey
-        ]
-
-    /// For each change of a user, the oldest first: whether a starting broker made it.
-    let userChanges =
+    /// For each change of a subject, the oldest first: whether a starting broker made it.
+    let changesBy (keyOf: AuditedChange -> string) isWanted =
         trail
-        |> Seq.filter (_.Change >> CatalogAudit.isOfUser)
-        |> Seq.groupBy _.Change.Subject
-        |> Seq.map (fun (name, records) -> name, [ for record in records -> Audit.isBroker record.Actor ])
+        |> Seq.filter (_.Change >> isWanted)
+        |> Seq.groupBy (_.Change >> keyOf)
+        |> Seq.map (fun (key, records) -> key, [ for record in records -> Audit.isBroker record.Actor ])
         |> Map
+
+    let allowAclChanges =
+        changesBy (Fingerprints.ofAclChange >> _.SettingKey) CatalogAudit.isOfAllowAcl
+
+    let userChanges = changesBy _.Subject CatalogAudit.isOfUser
 
     /// Whether the trail may have dropped the record of a command.
     let isTrailFull =
@@ -76,14 +74,13 @@ type StartupSettings(flag: string, first: CatalogState, state: CatalogState) =
             else Novelty.Unseen
         IsPresent = has state
         IsRisky = false
-        IsRevoked = false
         IsOvertaken = has first
         ReplacesCommand = false
     }
 
     let decide fingerprints (facts: StartupFacts) =
         let isOvertaken = facts.IsOvertaken || List.exists isRecordedSinceFirst fingerprints
-        let verdict = StartupRule.decide { facts with IsOvertaken = isOvertaken }
+        let verdict = StartupRule.decide isShared { facts with IsOvertaken = isOvertaken }
 
         {
             StartupVerdict = verdict
@@ -140,6 +137,7 @@ type StartupSettings(flag: string, first: CatalogState, state: CatalogState) =
         let isLostByRelease =
             isFromSettings
             && isNewest local
+            && not (isReplaced lasting)
             && (not (isSeen lasting) || (isNewest lasting && isReplaced local))
 
         if isLostByRelease then
@@ -147,7 +145,10 @@ type StartupSettings(flag: string, first: CatalogState, state: CatalogState) =
         elif isReplaced lasting || isReplaced local then
             Novelty.Returned
         elif isSeen lasting || isSeen local then
-            Novelty.Unchanged
+            if lastIn recorded local = Some "" then
+                Novelty.Returned
+            else
+                Novelty.Unchanged
         // Without a usable fingerprint, the stored password shows the last start's value, unless a command changed it.
         elif isComparable || isFromSettings then
             Novelty.Unseen
@@ -166,12 +167,37 @@ type StartupSettings(flag: string, first: CatalogState, state: CatalogState) =
     /// Decides on an ACL.
     member _.OfAcl(acl: Acl) =
         let one = Fingerprints.ofAcl acl
+        let facts = factsOf one (hasAcl acl)
+        let byBroker = defaultArg (allowAclChanges.TryFind one.SettingKey) []
+        let isRevoked = not byBroker.IsEmpty
+
+        // Versions before 0.5.0 recorded no fingerprints, and a full trail drops them.
+        let mayLackFingerprint =
+            facts.Novelty.IsUnseen
+            && isRevoked
+            && (isTrailFull || List.contains true byBroker)
 
         decide [ one ] {
-            factsOf one (hasAcl acl) with
+            facts with
+                Novelty =
+                    if mayLackFingerprint then
+                        Novelty.Unchanged
+                    else
+                        facts.Novelty
                 IsRisky = acl.Entry.Permission = PermissionType.Allow
-                IsRevoked = grantedAcls.Contains one.SettingKey
+                ReplacesCommand = isRevoked
         }
+
+    /// The ACLs that replace a withheld one on the topics that this start creates, since a topic without ACLs may be
+    /// open to everyone. A prefix or wildcard is narrowed to their names, so it stays revoked on all other topics.
+    member _.NarrowToNewTopics(withheld: Acl, topics: string[]) : Acl[] =
+        topics
+        |> Array.filter (fun name -> withheld.Resource.Type = ResourceType.Topic && Acl.covers name withheld.Resource)
+        |> Array.map (fun name -> {
+            withheld with
+                Resource = { withheld.Resource with Name = name; Pattern = PatternType.Literal }
+        })
+        |> Array.filter (fun acl -> not (hasAcl acl state))
 
     /// Decides on the quotas of an entity.
     member _.OfQuota(quota: QuotaSpec) =
@@ -214,11 +240,22 @@ type StartupSettings(flag: string, first: CatalogState, state: CatalogState) =
             List.distinct (valuesOf ofSecret) <> [ ofSecret.SettingValue ]
             && Seq.length recordsWithoutLastingSalt > 1
 
+        let isRevoked = hasExisted && not (state.Security.Users.ContainsKey name)
+
+        // A lost fingerprint must not bring a deleted user back.
+        let novelty =
+            match passwordNovelty byBroker lasting local with
+            | Novelty.Unseen when isRevoked && (isTrailFull || mayBeOutdated) ->
+                if recorded.ContainsKey lasting.SettingKey then
+                    Novelty.Returned
+                else
+                    Novelty.Unchanged
+            | known -> known
+
         decide (if secret.Length = 0 then [] else [ lasting; local ]) {
-            Novelty = passwordNovelty byBroker lasting local
+            Novelty = novelty
             IsPresent = hasPassword
-            IsRisky = not (isSetByStart byBroker && isOrderLost lasting local)
-            IsRevoked = hasExisted && not (state.Security.Users.ContainsKey name)
+            IsRisky = isRevoked || not (isSetByStart byBroker && isOrderLost lasting local)
             IsOvertaken = Security.user name first.Security <> Security.user name state.Security
             ReplacesCommand = List.tryLast byBroker = Some false || mayBeOutdated
         }
@@ -234,11 +271,16 @@ type StartupSettings(flag: string, first: CatalogState, state: CatalogState) =
 
     /// The commands that record all entries of a start, and the removal of the others.
     member _.Record(actor: Actor, decisions: seq<StartupDecision>, hasUsers: bool) =
-        // Version 0.5.0 would grant access again after a recorded removal.
         let neverRemoved =
-            grantedAcls.Add ofSecret.SettingKey
-            + set [
-                for name in userChanges.Keys -> (Fingerprints.make "user" name "").SettingKey
+            set [
+                ofSecret.SettingKey
+
+                // A broker of 0.5.0 with an outdated file would grant access again after a recorded removal.
+                if isShared then
+                    yield! allowAclChanges.Keys
+
+                    for name in userChanges.Keys do
+                        (Fingerprints.make "user" name "").SettingKey
             ]
 
         [

@@ -76,6 +76,10 @@ internal sealed class KafkaImport
     /// <summary>The topics to create if they are missing.</summary>
     public NewTopic[] Topics { get; } = [];
 
+    /// <summary>The settings that ask for a specific broker id. With -1, Kafka assigns one too.</summary>
+    public IEnumerable<KafkaSetting> NodeIds =>
+        _settings.Unused.Where(static one => one.Key is "node.id" or "broker.id" && uint.TryParse(one.Value, out _));
+
     /// <summary>The lines to print once the broker serves clients.</summary>
     public string[] ReadyLines { get; } = [];
 
@@ -235,7 +239,7 @@ internal sealed class KafkaImport
         }
 
         AddList(Notes, "Kafka settings applied", _settings.Used.Select(static one => one.Name));
-        AddList(Notes, "Kafka settings not needed", unneeded.Select(static one => one.Name));
+        AddList(Notes, "Kafka settings not needed", unneeded.Except(NodeIds).Select(static one => one.Name));
         AddList(Warnings, "Kafka settings ignored", ignored.Select(WithEquivalent));
     }
 }

@@ -14,9 +14,13 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
 {
     private readonly StartupChanges _changes = new(broker, BrokerFlags.KafkaConfig.Name, first);
 
-    /// <summary>Stores the topic defaults, the users and the topics.</summary>
+    /// <summary>The topics that <see cref="CreateTopicsAsync"/> would create.</summary>
+    public NewTopic[] MissingTopics => Array.FindAll(import.Topics, topic => broker.Topics.Find(topic.Name) is null);
+
+    /// <summary>Stores the topic defaults and the users.</summary>
     public async Task StoreAsync()
     {
+        WarnOfOtherId();
         WarnOfLeftovers();
         await StoreDefaultsAsync();
         if (import.Users is { } users)
@@ -25,13 +29,12 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
         }
 
         await _changes.RecordAsync(hasUsers: import.Users is not null);
-        await CreateTopicsAsync();
     }
 
     /// <summary>Like the script of the images that have this setting, warns of a topic that is rejected.</summary>
-    private async Task CreateTopicsAsync()
+    public async Task CreateTopicsAsync()
     {
-        var missing = Array.FindAll(import.Topics, topic => broker.Topics.Find(topic.Name) is null);
+        var missing = MissingTopics;
         if (missing.Length > 0)
         {
             var judged = await _changes.SubmitAsync(CatalogCommand.NewCreateTopics(missing, false));
@@ -46,6 +49,18 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
     }
 
     private static string BrokerNameOf(string config) => TopicConfig.tryFind(config)!.Value.BrokerSynonym!;
+
+    private void WarnOfOtherId()
+    {
+        var id = broker.Cluster.Self.Id;
+        foreach (var setting in import.NodeIds.Where(one => one.Value != $"{id}"))
+        {
+            broker.Log.Warning(
+                "{Setting:l} has no effect, because Tansu assigns broker ids. This broker has id {Id}: use that in "
+                + "replica assignments and broker configs, and change or remove the setting",
+                $"{setting.Name}={setting.Value}", id);
+        }
+    }
 
     /// <summary>In Kafka, removing a variable restores the default. Here the stored value keeps deleting.</summary>
     private void WarnOfLeftovers()

@@ -20,7 +20,7 @@ internal sealed class StartupChanges(BrokerCore broker, string flag, CatalogStat
     private readonly List<string> _differences = [];
 
     /// <summary>Decides on entries by the state before this flag's changes.</summary>
-    public StartupSettings Settings { get; } = new(flag, first, broker.Cluster.Catalog);
+    public StartupSettings Settings { get; } = new(flag, broker.IsStoreShared, first, broker.Cluster.Catalog);
 
     /// <summary>Notes an entry for <see cref="RecordAsync"/>. The caller reports any difference.</summary>
     public void Note(StartupDecision decision) => _decisions.Add(decision);
@@ -43,6 +43,23 @@ internal sealed class StartupChanges(BrokerCore broker, string flag, CatalogStat
         }
 
         return decision.Applies;
+    }
+
+    /// <summary>Notes an ACL like any entry, and returns the ACLs to create for it.</summary>
+    public Acl[] Note(Acl acl, string[] newTopics)
+    {
+        var decision = Settings.OfAcl(acl);
+        var narrowed = decision.StartupVerdict.IsWithhold ? Settings.NarrowToNewTopics(acl, newTopics) : [];
+        _differences.AddRange(narrowed.Select(one =>
+            $"The new topic {one.Resource.Name} gets the ACL \"{AclCommands.Describe(one)}\" from {flag}, although "
+            + $"that entry was deleted in the cluster. To delete it again, run `{Remedies.Of(one).Revert}`"));
+        if (narrowed.Contains(acl))
+        {
+            Note(decision);
+            return narrowed;
+        }
+
+        return Note(decision, $"the ACL \"{AclCommands.Describe(acl)}\"", Remedies.Of(acl)) ? [acl] : narrowed;
     }
 
     /// <summary>Records the entries and logs the differences, after all changes have succeeded.</summary>

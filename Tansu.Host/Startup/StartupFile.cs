@@ -4,7 +4,6 @@ using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Domain;
-using Tansu.Tool.Admin;
 using Tansu.Tool.Applying;
 
 namespace Tansu.Host.Startup;
@@ -15,23 +14,27 @@ internal sealed class StartupFile(ClusterFile file)
     private const int TopicsPerCommand = 1000;
 
     /// <summary>Validates all missing entries against the cluster, and then creates them.</summary>
+    /// <remarks>Also creates the topics of <c>imported</c>, which the file's ACLs may restrict.</remarks>
     /// <exception cref="ClusterFileException">The cluster rejects an entry.</exception>
-    public async Task ApplyAsync(BrokerCore broker, CatalogState first)
+    public async Task ApplyAsync(BrokerCore broker, CatalogState first, ImportedState? imported)
     {
         file.Warnings.ForEach(warning => broker.Log.Warning("{Warning:l}", warning));
         var (changes, spec) = (new StartupChanges(broker, BrokerFlags.Apply.Name, first), file.Spec);
+        var ofKafka = Array.ConvertAll(imported?.MissingTopics ?? [], static topic => topic.Name);
+        var topicSpecs = Array.FindAll(spec.TopicSpecs, topic =>
+            changes.Note(changes.Settings.OfTopic(topic), $"topic {topic.SpecName}", Remedies.Of(topic)));
+        string[] newTopics = [.. topicSpecs.Select(static topic => topic.SpecName).Union(ofKafka)];
+        var aclsByEntry = Array.ConvertAll(spec.AclSpecs, acl => changes.Note(acl, newTopics));
         var missing = new ClusterSpec(
-            aclSpecs: Array.FindAll(spec.AclSpecs, acl => changes.Note(
-                changes.Settings.OfAcl(acl), $"the ACL \"{AclCommands.Describe(acl)}\"", Remedies.Of(acl))),
+            aclSpecs: [.. aclsByEntry.SelectMany(static some => some).Distinct()],
             quotaSpecs: Array.FindAll(spec.QuotaSpecs, quota =>
                 changes.Note(changes.Settings.OfQuota(quota), "a quota", Remedies.Of(quota))),
-            topicSpecs: Array.FindAll(spec.TopicSpecs, topic =>
-                changes.Note(changes.Settings.OfTopic(topic), $"topic {topic.SpecName}", Remedies.Of(topic))));
-        var plan = Provisioning.plan(Provisioning.ofCatalog(broker.Cluster.Catalog), spec);
+            topicSpecs: topicSpecs);
         var acls = Provisioning.aclCommands(missing.AclSpecs);
         if (acls.Length > 0 && broker.Authorizer is AclAuthorizer authorizer && authorizer.WouldLockOut(acls))
         {
-            throw new ClusterFileException($"{file.PlaceOf(missing.AclSpecs[0])}: {ApplyCommand.LockoutReason}");
+            var entry = spec.AclSpecs[Array.FindIndex(aclsByEntry, static some => some.Length > 0)];
+            throw new ClusterFileException($"{file.PlaceOf(entry)}: {ApplyCommand.LockoutReason}");
         }
 
         var topics = Array.ConvertAll(missing.TopicSpecs, topic => new NewTopic(
@@ -44,13 +47,18 @@ internal sealed class StartupFile(ClusterFile file)
 
         // ACLs come first, since other brokers serve a topic as soon as it exists.
         await changes.SubmitAsync(acls.Concat(missing.QuotaSpecs.Select(Provisioning.quotaCommand)));
+        if (imported is not null)
+        {
+            await imported.CreateTopicsAsync();
+        }
+
         var created = await CreateAsync(changes, topics, validateOnly: false);
         await changes.RecordAsync();
         broker.Log.Information(
             "Applied {File:l}: created {Topics} topics, {Acls} ACLs and {Quotas} quotas",
             file.Path, created, missing.AclSpecs.Length, missing.QuotaSpecs.Length);
-        if (plan.DriftedTopics.Length + plan.DriftedQuotas.Length + CountOf(plan.Missing) - CountOf(missing)
-            is > 0 and var drifted)
+        var plan = Provisioning.plan(Provisioning.ofCatalog(broker.Cluster.Catalog), spec);
+        if (plan.DriftedTopics.Length + plan.DriftedQuotas.Length + CountOf(plan.Missing) is > 0 and var drifted)
         {
             broker.Log.Warning(
                 "{Count} topics, ACLs or quotas differ from {File:l} or were deleted, and were left unchanged. "

@@ -29,14 +29,19 @@ internal sealed class StartupTasks(ClusterFile? file, KafkaImport? kafka)
             return;
         }
 
-        if (kafka is { IsEnabled: true })
+        var imported = kafka is { IsEnabled: true } ? new ImportedState(broker, kafka, first) : null;
+        if (imported is not null)
         {
-            await new ImportedState(broker, kafka, first).StoreAsync();
+            await imported.StoreAsync();
         }
 
         if (file is not null)
         {
-            await new StartupFile(file).ApplyAsync(broker, first);
+            await new StartupFile(file).ApplyAsync(broker, first, imported);
+        }
+        else if (imported is not null)
+        {
+            await imported.CreateTopicsAsync();
         }
 
         (_first, _isDone) = (null, true);

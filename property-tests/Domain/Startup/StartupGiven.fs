@@ -12,8 +12,6 @@ type Setting = {
     Choices: int list
     /// Whether a start replaces an existing value.
     Alters: bool
-    /// Whether the entry grants access.
-    Grants: bool
     /// Whether a value grants access, raises a quota or deletes records.
     Endangers: int -> bool
     Prepare: CatalogCommand list
@@ -45,7 +43,6 @@ let private acl (permission: PermissionType) =
         Title = $"an ACL of type {permission}"
         Choices = [ 0; 1 ]
         Alters = false
-        Grants = permission = PermissionType.Allow
         Endangers = fun _ -> permission = PermissionType.Allow
         Prepare = []
         ValueIn = fun state -> (Security.entriesOf one.Resource state.Security).Count
@@ -165,8 +162,8 @@ let secure state =
     submit broker (security (CreateDecoySecret(newSecret ()))) state
 
 /// Starts a broker that has read `first`, and returns its verdict, if the file has the entry, and the new state.
-let startAfter first (setting: Setting) (value: int) state =
-    let settings = StartupSettings("--flag", first, state)
+let startAfter isShared first (setting: Setting) (value: int) state =
+    let settings = StartupSettings("--flag", isShared, first, state)
 
     let decisions = [
         if value > 0 then
@@ -185,7 +182,11 @@ let startAfter first (setting: Setting) (value: int) state =
     |> submit broker (settings.Record(broker, decisions, true))
 
 let start setting value state =
-    snd (startAfter state setting value state)
+    snd (startAfter true state setting value state)
+
+/// Starts the only broker of a directory.
+let startAlone setting value state =
+    snd (startAfter false state setting value state)
 
 let command (setting: Setting) value state =
     submit operator (setting.SetTo value) state
@@ -215,7 +216,7 @@ let releasedCopy state =
 
 /// Records a password as version 0.5.0 does, without the fingerprint that is valid in copies.
 let releasedRecord value state =
-    let settings = StartupSettings("--flag", state, state)
+    let settings = StartupSettings("--flag", true, state, state)
     let decision = password.DecideOn settings state value
     let released = { decision with EntryFingerprints = decision.EntryFingerprints.Tail; IsOutdated = false }
     submit broker (settings.Record(broker, [ released ], true)) state

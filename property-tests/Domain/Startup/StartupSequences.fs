@@ -19,19 +19,21 @@ type private Story = {
     Stored: CatalogState
     /// The values of the starts, the newest first, except those that were rejected as outdated.
     Files: int list
-    HasExisted: bool
+    IsSharedStore: bool
 }
 
 let private expectedOf (setting: Setting) (story: Story) value =
     let present = setting.ValueIn story.Stored
-    let isRevoked = setting.Grants && story.HasExisted && present = 0
     let isUnchanged = List.tryHead story.Files = Some value
-    let isDangerousReturn = List.contains value story.Files && setting.Endangers value
+
+    let isDangerousReturn =
+        story.IsSharedStore
+        && List.contains value story.Files
+        && setting.Endangers value
 
     if
         value = 0
         || (present > 0 && not setting.Alters)
-        || isRevoked
         || isUnchanged
         || isDangerousReturn
     then
@@ -40,7 +42,9 @@ let private expectedOf (setting: Setting) (story: Story) value =
         value
 
 let private checkStart (setting: Setting) (require: bool -> string -> unit) (story: Story) value =
-    let verdict, state = startAfter story.Stored setting value story.Stored
+    let verdict, state =
+        startAfter story.IsSharedStore story.Stored setting value story.Stored
+
     let before, after = setting.ValueIn story.Stored, setting.ValueIn state
     let differs = value > 0 && after <> value && (setting.Alters || after = 0)
     let isSeen = List.contains value story.Files
@@ -81,17 +85,17 @@ let rec private explore (setting: Setting) depth (steps: Step list) (stories: St
             | PromoteNow -> { story with Stored = promote story.Stored }
 
         if depth > 1 then
-            let hasExisted = after.HasExisted || setting.ValueIn after.Stored > 0
-            explore setting (depth - 1) (step :: steps) ({ after with HasExisted = hasExisted } :: stories)
+            explore setting (depth - 1) (step :: steps) (after :: stories)
 
 let private prepared (setting: Setting) =
     secure unsecured |> submit operator setting.Prepare
 
 let private sequences (depth: int) =
     testList $"all sequences of {depth} steps" [
-        for setting in all do
-            testCase setting.Title
-            <| fun () -> explore setting depth [] [ { Stored = prepared setting; Files = []; HasExisted = false } ]
+        for setting, (place, isShared) in List.allPairs all [ "", true; ", on a directory", false ] do
+            testCase (setting.Title + place)
+            <| fun () ->
+                explore setting depth [] [ { Stored = prepared setting; Files = []; IsSharedStore = isShared } ]
     ]
 
 let private flood state =
@@ -132,21 +136,98 @@ let private passwords =
                 "an upgrade applies an edit", releasedStart 1 >> command 3 >> start 2, 2
                 "a command stays without a fingerprint", submit broker (password.SetTo 1) >> command 3 >> start 1, 3
                 "a flood of changes brings no password back", start 1 >> start 2 >> flood >> start 1, 2
+                "a flood of changes brings no user back", start 1 >> flood >> command 0 >> start 1, 0
+                "a copy brings no user back with a password that 0.5.0 replaced",
+                releasedStart 1 >> releasedStart 2 >> start 2 >> command 0 >> restore >> start 1,
+                0
+                "a directory applies the rollback that 0.6.0 withheld",
+                start 1 >> start 2 >> start 1 >> startAlone password 1,
+                1
                 "a flood of changes blocks no rotation", start 1 >> flood >> start 2, 2
             ] do
             testCase name
             <| fun () -> Expect.equal (password.ValueIn(story (prepared password))) expected "the password"
     ]
 
+/// The authorizer's verdicts on reading a topic, for the user of the ACLs and for another.
+let private verdicts allowsEveryone (acls: Acl[]) (topic: string) = [
+    let index =
+        AclIndex({ SuperUsers = Set.empty; AllowsWithoutAcl = allowsEveryone }, acls)
+
+    for user in [ "User:anna"; "User:otto" ] do
+        index.Allows(
+            { Principal = user; Address = System.Net.IPAddress.Loopback },
+            Operation.Read,
+            ResourceType.Topic,
+            topic
+        )
+]
+
+/// Starts a broker whose file has these ACLs, and returns the state just before it creates the new topics.
+let private startWithAcls isShared (newTopics: string[]) state (file: Acl[]) =
+    let settings = StartupSettings("--flag", isShared, state, state)
+
+    let created =
+        file
+        |> Array.collect (fun acl ->
+            if settings.OfAcl(acl).Applies then
+                [| acl |]
+            else
+                settings.NarrowToNewTopics(acl, newTopics))
+
+    state
+    |> submit broker (Seq.collect security (Provisioning.aclCommands created))
+    |> submit broker (settings.Record(broker, Array.map settings.OfAcl file, false))
+
+let private newTopics =
+    testCase "a new topic has the verdicts of its file, and its ACLs change no other topic's verdicts"
+    <| fun () ->
+        let patterns = [
+            "pay-new", PatternType.Literal
+            "pay-old", PatternType.Literal
+            "*", PatternType.Literal
+            "pay-", PatternType.Prefixed
+        ]
+
+        let acls = [
+            for (name, pattern), permission in List.allPairs patterns [ PermissionType.Allow; PermissionType.Deny ] do
+                let acl = aclOf name permission
+                { acl with Resource = { acl.Resource with Pattern = pattern } }
+        ]
+
+        for (deleted, other), isShared in List.allPairs (List.allPairs acls acls) [ true; false ] do
+            let file = Array.distinct [| deleted; other |]
+
+            let revoked =
+                startWithAcls isShared [||] (prepared allow) file
+                |> submit operator (security (RemoveAcls(deleted.Resource, [| deleted.Entry |])))
+
+            for state, allowsEveryone in
+                List.allPairs [ revoked; startWithAcls isShared [||] revoked [||] ] [ true; false ] do
+                let after topics =
+                    verdicts allowsEveryone (Security.acls (startWithAcls isShared topics state file).Security)
+
+                let created = after [| "pay-new" |]
+                Expect.equal (created "pay-new") (verdicts allowsEveryone file "pay-new") deleted.Resource.Name
+                Expect.equal (created "pay-old") (after [||] "pay-old") deleted.Resource.Name
+
 let tests =
     testList "startup settings" [
         sequences 4
         Tier.all (sequences 5)
         passwords
+        newTopics
+
+        testCase "an unchanged file brings no ACL back whose fingerprint is missing"
+        <| fun () ->
+            for applied in [ submit broker (allow.SetTo 1); start allow 1 >> flood ] do
+                let revoked = prepared allow |> applied |> command allow 0
+                Expect.equal (allow.ValueIn(start allow 1 revoked)) 0 "a shared store"
+                Expect.equal (allow.ValueIn(startAlone allow 1 revoked)) 0 "a directory"
 
         testCase "a broker that waited for a failover undoes no change since its start"
         <| fun () ->
-            for setting in all do
+            for setting, isShared in List.allPairs all [ true; false ] do
                 let steps = [
                     for value in setting.Choices do
                         start setting value
@@ -158,7 +239,7 @@ let tests =
                     let state = promote (meanwhile first)
 
                     if setting.ValueIn state <> setting.ValueIn first then
-                        let _, after = startAfter first setting value state
+                        let _, after = startAfter isShared first setting value state
                         Expect.equal (setting.ValueIn after) (setting.ValueIn state) setting.Title
 
         testCase "a copy from before the cluster was secured keeps revocations"
@@ -180,14 +261,14 @@ let tests =
             let restored = copy false upgraded upgraded
 
             Expect.equal
-                (fst (startAfter restored password 1 restored))
+                (fst (startAfter true restored password 1 restored))
                 (Some StartupVerdict.ApplyAndWarn)
                 "the verdict"
 
         testCase "an Allow ACL that leaves the file is reported, and 0.5.0 sees no removal"
         <| fun () ->
             let state = prepared allow |> start allow 1
-            let settings = StartupSettings("--flag", state, state)
+            let settings = StartupSettings("--flag", true, state, state)
             Expect.equal (settings.LeftoverAcls []) [| aclOf "orders" PermissionType.Allow |] "without the entry"
             Expect.isEmpty (settings.LeftoverAcls [ allow.DecideOn settings state 1 ]) "with the entry"
             Expect.isEmpty (settings.Record(broker, [], true)) "the records"
@@ -195,7 +276,7 @@ let tests =
         testCase "no password is recorded without a secret salt"
         <| fun () ->
             let decision =
-                password.DecideOn (StartupSettings("--flag", unsecured, unsecured)) unsecured 1
+                password.DecideOn (StartupSettings("--flag", true, unsecured, unsecured)) unsecured 1
 
             Expect.equal (decision.Applies, decision.EntryFingerprints) (true, []) "the decision"
     ]

@@ -184,32 +184,57 @@ let private commands = [
         let expected = specOf (orders 4 "1d" + "- {name: other, partitions: 1}\n" + quota 2)
         Expect.equal (specOf (tool again 0 "export").Output) expected "the cluster"
 
-    testCase "a restart creates only the new entries of its file, and no deleted one"
-    <| fun () ->
-        use scratch = new Scratch()
+    for place, isShared in [ "a directory", false; "S3", true ] do
+        let onStore (name: string) (body: ((string * string) list -> string -> RealBroker) -> unit) =
+            testCase $"on {place}, {name}"
+            <| fun () ->
+                use scratch = new Scratch()
+                use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+                let store = if isShared then onBucket mock else []
 
-        let startWith (text: string) =
-            RealBroker.Start(scratch.Path, loopback @ [ "--apply"; save scratch "a.yaml" text ], superUser)
+                body (fun variables text ->
+                    RealBroker.Start(
+                        scratch.Path,
+                        loopback @ [ "--apply"; save scratch "a.yaml" text ],
+                        superUser @ store @ variables
+                    ))
 
-        use first = startWith (reader + "topics: [gone]")
-        tool first 0 "topic delete gone --execute" |> ignore
-        tool first 0 "acl delete a --topic t --execute" |> ignore
-        first.Terminate() |> ignore
-        use second = startWith (reader + "topics: [gone, added]")
-        let left = specOf (tool second 0 "export").Output
-        Expect.equal (left.AclSpecs, left.TopicSpecs |> Array.map _.SpecName) ([||], [| "added" |]) "the cluster"
-        second.Terminate() |> ignore
-        use third = startWith "topics: [added]"
-        third.Terminate() |> ignore
-        use fourth = startWith (reader + "topics: [gone, added]")
-        let returned = specOf (tool fourth 0 "export").Output
-        Expect.equal (returned.AclSpecs, returned.TopicSpecs.Length) ([||], 2) "only the topic returns"
+        onStore "a deleted entry returns only by the rule for outdated settings" (fun startWith ->
+            use first = startWith [] (reader + "topics: [gone]")
+            tool first 0 "topic delete gone --execute" |> ignore
+            tool first 0 "acl delete a --topic t --execute" |> ignore
+            first.Terminate() |> ignore
+            use second = startWith [] (reader + "topics: [gone, added]")
+            let left = specOf (tool second 0 "export").Output
+            Expect.equal (left.AclSpecs, left.TopicSpecs |> Array.map _.SpecName) ([||], [| "added" |]) "the cluster"
+            second.Terminate() |> ignore
+            use third = startWith [] "topics: [added]"
+            third.Terminate() |> ignore
+            use fourth = startWith [] (reader + "topics: [gone, added]")
 
-        for logged in Regex.Matches(fourth.Log, "`tansu ((acl|topic) .*)`") do
-            tool fourth 0 (logged.Groups[1].Value.Replace("'", "")) |> ignore
+            let hasAclAndTopics () =
+                let found = specOf (tool fourth 0 "export").Output
+                found.AclSpecs = (specOf reader).AclSpecs, found.TopicSpecs.Length
 
-        let resolved = specOf (tool fourth 0 "export").Output
-        Expect.equal (resolved.AclSpecs, resolved.TopicSpecs.Length) ((specOf reader).AclSpecs, 1) "the logged commands"
+            Expect.equal (hasAclAndTopics ()) (not isShared, 2) "the entries that return"
+
+            for logged in Regex.Matches(fourth.Log, "`tansu ((acl|topic) .*)`") do
+                tool fourth 0 (logged.Groups[1].Value.Replace("'", "")) |> ignore
+
+            Expect.equal (hasAclAndTopics ()) (isShared, 1) "the logged commands")
+
+        onStore "new topics get the file's deleted ACLs, and existing ones do not" (fun startWith ->
+            let prefixed = reader.Replace("topic: t", "topic: t, pattern: prefixed")
+            use first = startWith [] (prefixed + "topics: [t0]")
+            tool first 0 "acl delete a --execute" |> ignore
+            first.Terminate() |> ignore
+
+            use second =
+                startWith [ "KAFKA_CONFIG", "env"; "KAFKA_CREATE_TOPICS", "t2:1:1" ] (prefixed + "topics: [t0, t1]")
+
+            let found = specOf (tool second 0 "export").Output
+            Expect.equal (found.AclSpecs |> Array.map _.Resource.Name) [| "t1"; "t2" |] "the ACLs"
+            Expect.hasLength found.TopicSpecs 3 "the topics")
 
     testCase "a file that the cluster rejects changes nothing, also at startup"
     <| fun () ->
@@ -265,13 +290,7 @@ let private commands = [
                 ("topics:\n"
                  + String.concat "" [ for number in 1..1000 -> $"- {prefix}{number}\n" ])
 
-        let variables =
-            [
-                "STORAGE_ENGINE", "s3://test/a"
-                "LINK_URL", "tcp://127.0.0.1:0"
-                "APPLY", fileOf "early"
-            ]
-            @ Map.toList (S3Server.environment (mock.Endpoint 0))
+        let variables = ("APPLY", fileOf "early") :: onBucket mock
 
         let brokers =
             List.init 10 (fun _ -> RealBroker.Begin(scratch.Path, loopback, variables))

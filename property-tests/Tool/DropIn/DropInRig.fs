@@ -4,6 +4,12 @@ module Tansu.PropertyTests.CommandLine.DropInRig
 open System.IO
 open Expecto
 open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Stores
+
+/// The variables of a broker whose store is in this mock.
+let onBucket (mock: S3Mock.S3Mock) =
+    [ "STORAGE_ENGINE", "s3://test/a"; "LINK_URL", "tcp://127.0.0.1:0" ]
+    @ Map.toList (S3Server.environment (mock.Endpoint 0))
 
 /// Writes a file into the scratch directory, and returns its path.
 let save (scratch: Scratch) (name: string) (text: string) =

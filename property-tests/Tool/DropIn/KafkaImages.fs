@@ -56,7 +56,11 @@ let private startWith (scratch: Scratch) (given: (string * string) list) =
         + string (ports.GetOrAdd(found.Groups[1].Value, Machine.freePort ()))
 
     let moved = [
-        for name, value in given -> name, Regex.Replace(value, @"://[^:]*:(\d+)", move)
+        for name, value in given do
+            if name.EndsWith "LISTENERS" then
+                name, Regex.Replace(value, @"://[^:]*:(\d+)", move)
+            else
+                name, value
     ]
 
     let broker = RealBroker.Start(scratch.Path, [], ("KAFKA_CONFIG", "env") :: moved)
@@ -78,6 +82,53 @@ let private sasl (scratch: Scratch) (users: string) =
 
 /// A key and its certificate for 127.0.0.1, which Java's keytool wrote in JKS format with the password `jks-secret`.
 let private jks = $"{Machine.repository}/property-tests/Tool/DropIn/keystore.jks"
+
+/// Each row has a name, a listener's protocol, further variables, the warning, and the variables that it advises.
+let private warnings =
+    let stores =
+        $"KAFKA_SSL_KEYSTORE_LOCATION={jks} KAFKA_SSL_TRUSTSTORE_LOCATION={jks} KAFKA_CERTIFICATE_PASSWORD=jks-secret"
+
+    let mutual = $"{stores} KAFKA_SSL_CLIENT_AUTH=required"
+    let root, everyone = "SUPER_USERS=User:root", "ALLOW_EVERYONE_IF_NO_ACL_FOUND"
+    let plain = "KAFKA_SASL_ENABLED_MECHANISMS=PLAIN"
+
+    [
+        "no authorization", "SSL", mutual, "Every client", root
+        "everyone is allowed", "SSL", $"{mutual} {everyone}=true", "Every client", $"{root} {everyone}=false"
+        "everyone beside a super user", "SSL", $"{mutual} {root} {everyone}=true", "Every client", $"{everyone}=false"
+        "no authorizer class", "SSL", $"{mutual} KAFKA_{root}", "Every client", $"{everyone}=false"
+        "nobody is allowed", "PLAINTEXT", $"{everyone}=false", "all operations are denied", root
+        "no client user",
+        "SASL_PLAINTEXT",
+        plain,
+        "No SASL user",
+        "KAFKA_CLIENT_USERS=a KAFKA_CLIENT_PASSWORDS=a-secret"
+        "no admin user", "SASL_PLAINTEXT", plain, "No SASL user", "ADMIN_USER=a ADMIN_PASSWORD=a-secret"
+        "no admin password", "SASL_PLAINTEXT", $"{plain} ADMIN_USER=a", "was not created", "ADMIN_PASSWORD=a-secret"
+        "another node id", "PLAINTEXT", "KAFKA_NODE_ID=0", "This broker has id 1", "KAFKA_NODE_ID=1"
+        "another broker id", "PLAINTEXT", "KAFKA_BROKER_ID=1001", "This broker has id 1", "KAFKA_BROKER_ID=-1"
+    ]
+
+let private followRemedy (name, protocol: string, given: string, warning: string, remedy: string) =
+    testCase name
+    <| fun () ->
+        use scratch = new Scratch()
+
+        let linesWith (settings: string) =
+            use broker =
+                startWith
+                    scratch
+                    (variables "" $"KAFKA_LISTENERS={protocol}://:9092 {settings}"
+                     |> Map
+                     |> Map.toList)
+
+            broker.Terminate() |> ignore
+            broker.Log.Split '\n' |> Array.filter _.Contains(warning)
+
+        let line = Array.exactlyOne (linesWith given)
+        line |> has ("WRN" :: List.map fst (variables "" remedy))
+        Expect.equal (line.Contains "SUPER_USERS") (remedy.Contains "SUPER_USERS") line
+        Expect.isEmpty (linesWith $"{given} {remedy}") "after the remedy"
 
 let tests =
     testList "examples of Kafka's images" [
@@ -158,30 +209,37 @@ let tests =
 
                 again.Terminate() |> ignore
 
-        testCase "Apache, SASL: a restored cluster accepts a newer password, and no older one"
+        testCase "Apache, SASL: a restored cluster accepts a newer password, and only a directory an older one"
         <| fun () ->
             use scratch = new Scratch()
+            use mock = new Stores.S3Mock.S3Mock(Stores.S3Mock.ordinary)
+            let directory (name: string) = [ "STORAGE_ENGINE", $"file://{scratch.Path}/{name}" ]
 
-            let start (store: string) (password: string) (expected: string) =
+            let start store (password: string) (expected: string) =
                 let settings =
                     sasl scratch $"user_alice=\"{password}\""
                     |> List.filter (fst >> (<>) "CLUSTER_ID")
 
-                use broker =
-                    startWith scratch (("STORAGE_ENGINE", $"file://{scratch.Path}/{store}") :: settings)
+                use broker = startWith scratch (store @ settings)
 
                 toolWith (login broker "sasl+tcp" "alice" expected) 0 "topic list" |> ignore
-                Expect.equal (broker.Log.Contains "`tansu user create alice`") (password <> expected) broker.Log
+
+                Expect.equal
+                    (broker.Log.Contains "apply it with `tansu user create alice`")
+                    (password <> expected)
+                    broker.Log
+
                 broker.Terminate() |> ignore
 
-            start "source" "a-secret" "a-secret"
+            start (directory "source") "a-secret" "a-secret"
 
-            let copied =
-                (run scratch.Path [] [ "restore"; "./source"; "./copy"; "--execute" ]).Result
+            for store, afterRollback in [ directory "copy", "a-secret"; onBucket mock, "b-secret" ] do
+                let copied =
+                    (run scratch.Path store [ "restore"; "./source"; snd store.Head; "--execute" ]).Result
 
-            Expect.equal copied.exitCode 0 copied.error
-            start "copy" "b-secret" "b-secret"
-            start "copy" "a-secret" "b-secret"
+                Expect.equal copied.exitCode 0 copied.error
+                start store "b-secret" "b-secret"
+                start store "a-secret" afterRollback
 
         testCase "Apache, SSL: PKCS #12 stores, and clients need a certificate"
         <| fun () ->
@@ -262,6 +320,58 @@ let tests =
 
             toolWith (("BOOTSTRAP_CA", jks) :: login broker "sasl+tls" "b" "b-secret") 0 "topic create a"
             |> ignore
+
+        testCase "a cluster id in padded base64 is kept as it is"
+        <| fun () ->
+            use scratch = new Scratch()
+
+            use broker =
+                startWith scratch (("KAFKA_KRAFT_CLUSTER_ID", "c2hvcC1j+HVzdGVy/TAwMQ==") :: bitnami "PLAINTEXT")
+
+            (tool broker 0 "cluster").Output |> has [ "cluster c2hvcC1j+HVzdGVy/TAwMQ==," ]
+
+        testList "following its remedy ends a warning" (List.map followRemedy warnings)
+
+        testCase "following their remedies ends the warnings about stored users, ACLs and authentication"
+        <| fun () ->
+            use scratch = new Scratch()
+
+            let start (protocol: string) (given: string) (acls: string) =
+                startWith
+                    scratch
+                    (("APPLY", save scratch "a.yaml" $"acls: [{acls}]")
+                     :: variables "" $"KAFKA_LISTENERS={protocol}://:9092 {given}")
+
+            let startAs (user: string) =
+                start "SASL_PLAINTEXT" $"KAFKA_CLIENT_USERS={user} KAFKA_CLIENT_PASSWORDS=a-secret"
+
+            let expect (expected: string list) (started: RealBroker) =
+                use broker = started
+                broker.Terminate() |> ignore
+
+                let found =
+                    Regex.Matches(broker.Log, "can still authenticate|still grants access|requires authentication")
+
+                Expect.equal [ for one in found -> one.Value ] expected broker.Log
+
+            startAs "old" "{principal: 'User:old', topic: t, operations: read}" |> expect []
+            let warning = startAs "new" ""
+
+            for command in
+                [
+                    "user delete old --execute"
+                    Regex.Match(warning.Log, "`tansu (acl .*)`").Groups[1].Value
+                ] do
+                toolWith (login warning "sasl+tcp" "new" "a-secret") 0 (command.Replace("'", ""))
+                |> ignore
+
+            warning |> expect [ "can still authenticate"; "still grants access" ]
+            startAs "new" "" |> expect []
+
+            start "PLAINTEXT" "OPEN_CLUSTER=false" ""
+            |> expect [ "requires authentication" ]
+
+            start "PLAINTEXT" "OPEN_CLUSTER=true" "" |> expect []
 
         testCase "a restart never combines the old policy with a new limit, and warns of a removed limit"
         <| fun () ->
