@@ -134,7 +134,9 @@ internal static class S3Credentials
     private static S3NamedCredentials OfInstance(bool hasProfile)
     {
         // The default source searches the profiles again, and could use the keys of one that is not selected.
-        AWSCredentials? first = hasProfile ? ReadInstanceRole() : DefaultAWSCredentialsIdentityResolver.GetCredentials();
+        AWSCredentials? first = hasProfile
+            ? ReadInstanceRole()
+            : DefaultAWSCredentialsIdentityResolver.GetCredentials();
         return new S3NamedCredentials(
             () => Interlocked.Exchange(ref first, null) ?? ReadInstanceRole(),
             "Cannot get credentials for the instance's role",
