@@ -64,7 +64,7 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
         };
     }
 
-    private static (ErrorCode Error, string? Message) Judge(
+    private (ErrorCode Error, string? Message) Judge(
         AdminScope admin,
         string name,
         AlterPartitionReassignmentsRequest.ReassignablePartition partition,
@@ -85,7 +85,7 @@ internal sealed class AlterPartitionReassignmentsHandler(ClusterAccess access)
             return (ErrorCode.NoReassignmentInProgress, "No partition reassignment is in progress.");
         }
 
-        if (Assignments.Check(admin.Cluster.Nodes, partition.Replicas) is { } refusal)
+        if (Assignments.Check(access, partition.Replicas) is { } refusal)
         {
             return (Errors.Of(refusal), Errors.Describe(refusal));
         }
