@@ -190,9 +190,18 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
 
     /// The ACLs that replace a withheld one on the topics that this start creates, since a topic without ACLs may be
     /// open to everyone. A prefix or wildcard is narrowed to their names, so it stays revoked on all other topics.
-    member _.NarrowToNewTopics(withheld: Acl, topics: string[]) : Acl[] =
+    member _.NarrowToNewTopics(withheld: Acl, topics: string[], allowsEveryone: bool) : Acl[] =
+        let covers name =
+            withheld.Resource.Type = ResourceType.Topic && Acl.covers name withheld.Resource
+
+        // Such a grant was not deleted together with its topics, and a topic without it is closed.
+        let staysRevoked =
+            not allowsEveryone
+            && withheld.Entry.Permission = PermissionType.Allow
+            && (withheld.Resource.Name = "*" || Seq.exists covers state.TopicsByName.Keys)
+
         topics
-        |> Array.filter (fun name -> withheld.Resource.Type = ResourceType.Topic && Acl.covers name withheld.Resource)
+        |> Array.filter (fun name -> covers name && not staysRevoked)
         |> Array.map (fun name -> {
             withheld with
                 Resource = { withheld.Resource with Name = name; Pattern = PatternType.Literal }

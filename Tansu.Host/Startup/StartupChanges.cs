@@ -49,7 +49,13 @@ internal sealed class StartupChanges(BrokerCore broker, string flag, CatalogStat
     public Acl[] Note(Acl acl, string[] newTopics)
     {
         var decision = Settings.OfAcl(acl);
-        var narrowed = decision.StartupVerdict.IsWithhold ? Settings.NarrowToNewTopics(acl, newTopics) : [];
+        var allowsEveryone = broker.Settings.Acls.AllowsWithoutAcl == true;
+
+        // A first ACL would close a cluster that the operator has reopened by deleting all of them.
+        var wouldClose = !allowsEveryone && broker.Authorizer is AclAuthorizer { IsOpenToAll: true };
+        var narrowed = decision.StartupVerdict.IsWithhold && !wouldClose
+            ? Settings.NarrowToNewTopics(acl, newTopics, allowsEveryone)
+            : [];
         _differences.AddRange(narrowed.Select(one =>
             $"The new topic {one.Resource.Name} gets the ACL \"{AclCommands.Describe(one)}\" from {flag}, although "
             + $"that entry was deleted in the cluster. To delete it again, run `{Remedies.Of(one).Revert}`"));

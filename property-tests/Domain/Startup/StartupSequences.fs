@@ -164,7 +164,7 @@ let private verdicts allowsEveryone (acls: Acl[]) (topic: string) = [
 ]
 
 /// Starts a broker whose file has these ACLs, and returns the state just before it creates the new topics.
-let private startWithAcls isShared (newTopics: string[]) state (file: Acl[]) =
+let private startWithAcls isShared allowsEveryone (newTopics: string[]) state (file: Acl[]) =
     let settings = StartupSettings("--flag", isShared, state, state)
 
     let created =
@@ -173,7 +173,7 @@ let private startWithAcls isShared (newTopics: string[]) state (file: Acl[]) =
             if settings.OfAcl(acl).Applies then
                 [| acl |]
             else
-                settings.NarrowToNewTopics(acl, newTopics))
+                settings.NarrowToNewTopics(acl, newTopics, allowsEveryone))
 
     state
     |> submit broker (Seq.collect security (Provisioning.aclCommands created))
@@ -199,16 +199,28 @@ let private newTopics =
             let file = Array.distinct [| deleted; other |]
 
             let revoked =
-                startWithAcls isShared [||] (prepared allow) file
+                startWithAcls isShared true [||] (prepared allow) file
                 |> submit operator (security (RemoveAcls(deleted.Resource, [| deleted.Entry |])))
 
             for state, allowsEveryone in
-                List.allPairs [ revoked; startWithAcls isShared [||] revoked [||] ] [ true; false ] do
+                List.allPairs [ revoked; startWithAcls isShared true [||] revoked [||] ] [ true; false ] do
                 let after topics =
-                    verdicts allowsEveryone (Security.acls (startWithAcls isShared topics state file).Security)
+                    verdicts
+                        allowsEveryone
+                        (Security.acls (startWithAcls isShared allowsEveryone topics state file).Security)
 
                 let created = after [| "pay-new" |]
-                Expect.equal (created "pay-new") (verdicts allowsEveryone file "pay-new") deleted.Resource.Name
+
+                let isRevokedEverywhere =
+                    not allowsEveryone && deleted = aclOf "*" PermissionType.Allow
+
+                let expected =
+                    if isRevokedEverywhere then
+                        after [||]
+                    else
+                        verdicts allowsEveryone file
+
+                Expect.equal (created "pay-new") (expected "pay-new") deleted.Resource.Name
                 Expect.equal (created "pay-old") (after [||] "pay-old") deleted.Resource.Name
 
 let tests =
