@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
 using Tansu.Broker.Advice;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -49,13 +50,22 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
                 response = reply switch
                 {
                     GroupReply.JoinAccepted joined => Describe(joined.joined),
-                    GroupReply.JoinRefused refused => Refuse(context, Errors.Of(refused.refusal), refused.memberId),
+                    GroupReply.JoinRefused refused => Refuse(context, ErrorOf(context, refused.refusal), refused.memberId),
                     _ => Refuse(context, ErrorCode.UnknownServerError, request.MemberId),
                 };
                 return ErrorCode.None;
             });
         return response ?? Refuse(context, error, request.MemberId);
     }
+
+    /// <summary>
+    /// A paused group's rejection would make KafkaJS fetch at its old positions, so clients that do not name their
+    /// software get NOT_COORDINATOR. Java would then close its connection itself, without refreshing its metadata.
+    /// </summary>
+    private static ErrorCode ErrorOf(RequestContext context, Refusal refusal) =>
+        refusal.IsCommitOvertaken && context.Connection.Software == ConnectionInfo.UnknownSoftware
+            ? ErrorCode.NotCoordinator
+            : Errors.Of(refusal);
 
     private static JoinGroupResponse Refuse(RequestContext context, ErrorCode error, string memberId) => new()
     {

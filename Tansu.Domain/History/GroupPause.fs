@@ -88,6 +88,5 @@ let isPausedByAnother (restored: Topic) (nowMs: int64) (catalog: CatalogState) (
 let rejection (command: GroupCommand) (unpaused: GroupReply) : GroupReply | null =
     match command with
     | _ when unpaused.IsJoinRefused || unpaused.IsGroupRefused -> null
-    // Every client repeats its join after this error. After most others, KafkaJS first fetches at its old positions.
-    | Join join -> JoinRefused(UnknownMemberId, join.MemberId)
+    | Join join -> JoinRefused(CommitOvertaken, join.MemberId)
     | _ -> GroupRefused CommitOvertaken

@@ -187,16 +187,25 @@ let tests =
         for kind, client in kinds do
             let rejection =
                 if kind.EndsWith "classic" then
-                    ErrorCode.UnknownMemberId
+                    ErrorCode.NotCoordinator
                 else
                     ErrorCode.CoordinatorLoadInProgress
 
             deleted $"a {kind} member is removed before the swap, and rejoins after it" true (resumes rejection client)
 
+        deleted "a classic member that names its software keeps its coordinator" true (fun rig one other ->
+            task {
+                let hello =
+                    ApiVersionsRequest(ClientSoftwareName = "apache-kafka-java", ClientSoftwareVersion = "4")
+
+                let! _ = other.Do(fun desk -> desk.Ask<_, ApiVersionsResponse>(hello, 3))
+                do! resumes ErrorCode.CoordinatorLoadInProgress classic rig one other
+            })
+
         deleted "a group pauses even if the re-created topic was deleted too" true (fun rig one other ->
             task {
                 do! delete one
-                do! resumes ErrorCode.UnknownMemberId classic rig one other
+                do! resumes ErrorCode.NotCoordinator classic rig one other
             })
 
         deleted "a second undelete waits for the members that the first has removed" true (fun rig one other ->
@@ -230,7 +239,7 @@ let tests =
                 let! _ = pause rig one other (classic ())
                 one.Kill()
                 do! rig.Sleep(seconds 56.0)
-                do! resumes ErrorCode.UnknownMemberId classic rig other other
+                do! resumes ErrorCode.NotCoordinator classic rig other other
             })
 
         deleted "a record in the pause is kept under another name" true (fun rig one other ->
@@ -238,7 +247,7 @@ let tests =
                 let! restoring, joining = pause rig one other (classic ())
                 do! produce other
                 let! failure = restoring
-                do! joining |> expect ErrorCode.UnknownMemberId "the waiting join"
+                do! joining |> expect ErrorCode.NotCoordinator "the waiting join"
                 Expect.equal failure "" "the undelete"
                 let names = one.Desk.Broker.Cluster.Catalog.TopicsByName.Keys
                 Expect.exists names (fun (name: string) -> name.Contains "-replaced-") "the late records"
