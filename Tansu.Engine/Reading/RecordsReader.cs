@@ -97,7 +97,6 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
             return cached;
         }
 
-        await lease.AdmitAsync(chunk.Length, CancellationToken.None);
         var bytes = lease.Allocate(chunk.Length);
         await ReadFromStoreAsync(chunk, bytes);
         return bytes;

@@ -69,13 +69,8 @@ let private readEverywhere (store: string) (scene: Scene) =
 
     // The later records push the large ones into an index page.
     produce broker 3 largestBytes
-    produce broker 100 1_100_000
-
-    let runs () =
-        broker.Metric "tansu_compaction_passes_total"
-
-    let before = runs ()
-    until "the records are merged" (fun () -> runs () > before + 6.0)
+    produce broker 170 1_100_000
+    until "the records are merged" (fun () -> broker.Metric "tansu_compaction_chunks_replaced_total" >= 100.0)
 
     let clients = [
         for number in 1..6 do
@@ -91,8 +86,8 @@ let private readEverywhere (store: string) (scene: Scene) =
     awaitStandby broker
 
     // A row may have 16 MiB, so the large records become dead letters.
-    until "the table has 100 rows and 6 dead letters" (fun () ->
-        System.Text.RegularExpressions.Regex.IsMatch(ask broker "lake status", @"append +0 +100 +\d+ +\S+ +6 "))
+    until "the table has 170 rows and 6 dead letters" (fun () ->
+        System.Text.RegularExpressions.Regex.IsMatch(ask broker "lake status", @"append +0 +170 +\d+ +\S+ +6 "))
 
 let tests =
     testList "the largest records reach consumers, a table and the standby" [
