@@ -195,7 +195,7 @@ let private resume (kept: Kept) (home: Home) : Task =
 
     match kept.Name with
     | "file-linked" -> LinkedFiles.resume serve home
-    | "file-provisioned" -> Provisioned.resume home
+    | "file-provisioned" -> Provisioned.resume kept.Version home
     | name when kindOf name = "lake" -> DeleteFiles.resume serve home
     | name when IdleClients.isScene name -> using kept home IdleClients.resume
     | _ -> Task.CompletedTask

@@ -70,7 +70,7 @@ let play (program: Program) =
         return DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()
     }
 
-let private expectFingerprints (real: RealBroker) =
+let private expectFingerprints (version: string) (real: RealBroker) =
     task {
         let! audit = Running.succeedJson real.Bootstrap [ "audit"; "--count"; "1000" ]
 
@@ -80,10 +80,14 @@ let private expectFingerprints (real: RealBroker) =
                     Running.text "subject" change, (Running.text "details" change).Split(' ').Length
         ]
 
+        // Only 0.5.0 lacks the second fingerprint of each password.
+        let ofConfig = if version = "64aeb928" then [ 2; 4 ] else [ 6 ]
+
         Expect.equal
             (List.sort counts)
-            [ "--apply", 2; "--apply", 4; "--kafka-config", 2; "--kafka-config", 4 ]
-            "the archive has four fingerprints of each flag; this start adds two of topics, and one of each password"
+            ([ "--apply", 2; "--apply", 4 ]
+             @ [ for count in ofConfig -> "--kafka-config", count ])
+            "this start adds two fingerprints of topics, and those that the passwords lack"
     }
 
 let private expectBackup (real: RealBroker) (home: Home) : Task =
@@ -97,7 +101,7 @@ let private expectBackup (real: RealBroker) (home: Home) : Task =
         (fun ran -> $"the backup of {backupMs} is not reported: {ran.Output}{ran.Error}")
 
 /// Starts this version with the same settings except for one topic. Only that topic may be applied.
-let resume (home: Home) =
+let resume (version: string) (home: Home) =
     task {
         use scratch = new Scratch()
         use program = new Program(tansu, home, 1)
@@ -108,7 +112,7 @@ let resume (home: Home) =
         Expect.equal (List.map _.Topic partitions) [ "added"; "kept" ] "the topics"
         Expect.isEmpty (lines |> List.filter _.Contains("anna")) "the user, her ACL and her quota stay deleted"
         Expect.contains lines "  message.max.bytes=3000000" "the operator's config stays"
-        do! expectFingerprints real
+        do! expectFingerprints version real
         do! expectBackup real home
         Expect.equal (fst (real.Terminate())) 0 real.Log
     }
