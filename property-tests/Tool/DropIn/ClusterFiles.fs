@@ -236,6 +236,34 @@ let private commands = [
             Expect.equal (found.AclSpecs |> Array.map _.Resource.Name) [| "t1"; "t2" |] "the ACLs"
             Expect.hasLength found.TopicSpecs 3 "the topics")
 
+        onStore "a revoked prefix of existing topics grants nothing on a new closed topic" (fun startWith ->
+            let prefixed = reader.Replace("topic: t", "topic: t, pattern: prefixed")
+            use first = startWith [] (prefixed + "topics: [t0]")
+            tool first 0 "acl delete a --execute" |> ignore
+            first.Terminate() |> ignore
+            use second = startWith [] (prefixed + "topics: [t0, t1]")
+            let found = specOf (tool second 0 "export").Output
+            Expect.equal (found.AclSpecs, found.TopicSpecs.Length) ([||], 2) "the cluster")
+
+    testCase "a new topic does not close a cluster whose ACLs were all deleted"
+    <| fun () ->
+        use scratch = new Scratch()
+
+        let acls =
+            reader
+            + "- {principal: 'User:ANONYMOUS', cluster: kafka-cluster, operations: all}\n"
+
+        let startWith topics =
+            RealBroker.Start(scratch.Path, loopback @ [ "--apply"; save scratch "a.yaml" (acls + topics) ])
+
+        use first = startWith ""
+        tool first 0 "acl delete a --execute" |> ignore
+        tool first 0 "acl delete ANONYMOUS --execute" |> ignore
+        first.Terminate() |> ignore
+        use second = startWith "topics: [t]"
+        let found = specOf (tool second 0 "export").Output
+        Expect.equal (found.AclSpecs, found.TopicSpecs.Length) ([||], 1) "the cluster"
+
     testCase "a file that the cluster rejects changes nothing, also at startup"
     <| fun () ->
         use scratch = new Scratch()
