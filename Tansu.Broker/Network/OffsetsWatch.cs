@@ -6,7 +6,7 @@ namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Closes the connection of a producer that has announced offsets with AddOffsetsToTxn, and then does not send them.
-/// librdkafka waits for a departed group coordinator until any of its connections changes state. See decision 0087.
+/// Only a change of a connection ends librdkafka's wait for a departed group coordinator. See decision 0087.
 /// </summary>
 /// <remarks>Only the connection's requests call it, one at a time.</remarks>
 /// <param name="clock">The clock.</param>

@@ -51,15 +51,19 @@ let tests =
             Expect.stringContains found "no-undef" "the check sees a fault"
             expectClean eslint (fun path -> Regex.IsMatch(path, @"\.[cm]?js$"))
 
-        testCase "the clients of the matrix pass tsc, Black, gofmt and go vet"
+        testCase "the clients of the matrix pass tsc, mypy, Black, gofmt and go vet"
         <| fun () ->
-            List.iter Machine.need [ "kafkajs"; "platformatic"; "black"; "sarama" ]
+            List.iter Machine.need [ "kafkajs"; "platformatic"; "mypy"; "black"; "sarama" ]
             let folder = "property-tests/clients/matrix"
 
             let check (line: string) =
                 Machine.expectSuccess (List.ofArray (line.Split ' '))
 
             check $"node {folder}/node_modules/typescript/bin/tsc --project {folder}"
+            |> ignore
+
+            check
+                $"mypy --disallow-untyped-defs --ignore-missing-imports --no-site-packages --cache-dir=/dev/null {folder}"
             |> ignore
 
             check $"black --check --line-length 120 --exclude node_modules {folder}"
@@ -121,13 +125,13 @@ let tests =
                 (0, "")
                 "findings"
 
-        testCase "the Python scripts that judge schemas, tables, images and clients pass mypy"
+        testCase "the Python scripts that judge schemas, tables and images pass mypy"
         <| fun () ->
             Machine.need "mypy"
 
             let mypy = [
                 "env"
-                "MYPYPATH=property-tests:property-tests/Lake/Readers:property-tests/Images:property-tests/clients/matrix"
+                "MYPYPATH=property-tests:property-tests/Lake/Readers:property-tests/Images"
                 "mypy"
                 "--disallow-untyped-defs"
                 "--ignore-missing-imports"
@@ -136,7 +140,6 @@ let tests =
                 "--cache-dir=/dev/null"
             ]
 
-            expectClean mypy (fun path ->
-                Regex.IsMatch(path, @"^property-tests/(Schemas|Lake/Readers|Images|clients)/.*\.py$"))
+            expectClean mypy (fun path -> Regex.IsMatch(path, @"^property-tests/(Schemas|Lake/Readers|Images)/.*\.py$"))
     ]
     |> Tier.ci

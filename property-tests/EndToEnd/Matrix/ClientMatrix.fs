@@ -12,13 +12,8 @@ open Tansu.PropertyTests.EndToEnd.MatrixCluster
 open Tansu.PropertyTests.EndToEnd.MatrixEvents
 open Tansu.PropertyTests.EndToEnd.MatrixRun
 
-/// The longest pause in a planned event, beyond the client's own backoff. A broker on .NET compiles its code after each
-/// start, and clients wait for that.
-let private plannedPauseSeconds =
-    if (OptIn.tryValue "TANSU_PROGRAM").IsSome then
-        3.0
-    else
-        20.0
+/// The longest pause in a planned event, beyond the client's own backoff.
+let private plannedPauseSeconds = 3.0
 
 /// Returns a client's lines of the report. Those of findings that are not known to be its own fault begin with "FAULT".
 let private describe (cell: string) (limitsPauses: bool) (run: Run) (client: Client) = [
@@ -67,7 +62,7 @@ let private play (cell: string) (event: RoutineEvent) (store, addresses) () =
     finally
         File.WriteAllText($"{path}.log", $"{run.Log}\n{cluster.Log}")
 
-    let report = List.collect (describe cell event.IsPlanned run) clients
+    let report = List.collect (describe cell (event.IsPlanned && isNative) run) clients
     File.WriteAllLines($"{path}.txt", report)
 
     if report |> List.exists _.StartsWith("FAULT") then

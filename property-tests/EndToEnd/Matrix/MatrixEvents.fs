@@ -88,8 +88,10 @@ let private addedPartitions (run: Run) =
 let private backlog (run: Run) =
     run.Cluster.Tool "topic alter bulk --partitions 12"
 
-    let round =
-        ("thin", 0, 10) :: [ for partition in 0..11 -> "bulk", partition, 100_000 ]
+    let round = [
+        for partition in 0..2 -> "thin", partition, 10
+        for partition in 0..11 -> "bulk", partition, 100_000
+    ]
 
     run.Write(List.replicate 100 round, true) |> ignore
     run.Start()
@@ -119,11 +121,11 @@ let all = [
     { event "scaling" 3 everyAddress scaling with IsPlanned = true }
     event "killed broker" 3 everyAddress (restart _.Kill(0))
     event "waking" 1 [ S3, Shared; Postgres, Separate ] (restart _.Stop(0))
-    // These events remove no address, and mixed addresses have clients of both kinds.
+    // The next events remove no address, and mixed addresses have clients of both kinds.
     event "store outage" 3 [ S3, Mixed ] outage
     event "switchover" 3 [ S3WithStandby, Mixed ] switchover
     event "undelete" 3 [ S3, Mixed ] undelete
     event "added partitions" 3 [ S3, Mixed ] addedPartitions
-    // One broker leads all partitions, so that they compete for each response.
+    // A single broker leads all partitions, so that they compete for each response.
     event "backlog" 1 [ S3, Separate ] backlog
 ]

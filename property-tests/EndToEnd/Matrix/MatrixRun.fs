@@ -18,8 +18,16 @@ let private hangSeconds = 80.0
 /// An event continues without a role that needs longer.
 let private stepSeconds = 12.0
 
+/// A broker on .NET compiles its code after each start. Beside busy clients, that takes half a minute on two cores.
+let isNative = (Tansu.PropertyTests.OptIn.tryValue "TANSU_PROGRAM").IsSome
+
 /// The milliseconds between the records of each client's topics. A whole handover fits between those of the last.
-let private paces = [ "busy", 500; "slow", 2300; "idle", 7000 ]
+let private paces = [
+    if isNative then
+        "busy", 500
+    "slow", 2300
+    "idle", 7000
+]
 
 let private rolesOf (client: Client) = [
     for (pace, intervalMs), kind in List.allPairs paces client.Kinds do
@@ -32,7 +40,7 @@ let private rolesOf (client: Client) = [
             IntervalMs = intervalMs
             Topics = [
                 topic
-                if kind = "consumer" && pace = "busy" then
+                if kind = "consumer" && pace = fst paces.Head then
                     "bulk"
                 if kind = "consumer" then
                     "thin"

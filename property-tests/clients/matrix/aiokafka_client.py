@@ -1,6 +1,12 @@
 # client: aiokafka | aiokafka | artifacts/aiokafka/bin/python -B FILE
 # roles: producer consumer pipeline
 # backoff: 0.1 | retry_backoff_ms
+#
+# ClusterMetadata.add_coordinator raises KeyError when both coordinators leave the same node.
+# known: restart|scaling|killed | pipeline failed KafkaError.'Unexpected error during batch delivery
+# The transactional handlers look for a coordinator only after an error code, so they wait for a closed port to reopen.
+# known: (restart|scaling).*(separate|mixed) | pipeline pauses
+# known: scaling.*(separate|mixed) | (slow|idle)-pipeline hangs
 import asyncio
 import sys
 

@@ -1,6 +1,10 @@
 # client: kafka-python | python-clients | artifacts/python-clients/bin/python -B FILE
 # roles: producer consumer pipeline
 # backoff: 1 | reconnect_backoff_ms doubles with each failure.
+#
+# Sender._maybe_send_transactional_request drops its request if the coordinator's connection has closed. A misspelled
+# name in TxnOffsetCommitHandler does the same after any error code.
+# known: restart|scaling|killed|waking|outage|switchover | pipeline failed (.*TimeoutError|NoBrokersAvailable)
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +15,10 @@ from kafka.consumer.fetcher import ConsumerRecord
 from roles import Role, new_key, run
 
 TIMEOUT_SECONDS = 15
+
+# Creating a client fails after two seconds by default, which is too short while all clients start at once.
+for client in (KafkaConsumer, KafkaProducer):
+    client.DEFAULT_CONFIG["api_version_auto_timeout_ms"] = 30000
 
 
 def subscribe(role: Role, commits: bool) -> KafkaConsumer:

@@ -1,7 +1,15 @@
 // client: platformatic | platformatic | artifacts/node/bin/node FILE
 // roles: producer consumer pipeline
 // backoff: 8 | It retries three times after retryDelay, and then waits for its other fetches (maxWaitTime).
-// known: restart|scaling|killed|waking|outage|switch | pipeline (hangs|dupl)
+//
+// Consumer.#fetchNodeForRequest falls back to the departed node if its partitions have moved to two leaders.
+// known: restart|scaling|killed | consumer failed .*PLT_KFK
+// A message keeps the id of its coordinator for addOffset. A rejoin rewinds the stream, but keeps its buffered messages.
+// known: restart|scaling|killed|waking|outage|switchover | pipeline (failed|hangs|pauses|duplicates|replays)
+// The three retries last three seconds.
+// known: waking|outage | (producer|consumer) failed .*PLT_KFK_MULTIPLE
+// MessagesStream ends when its topic is deleted, and keeps fetching while its consumer rejoins.
+// known: undelete | consumer (failed|hangs|replays)
 import { Consumer, Producer } from '@platformatic/kafka'
 import { run } from './roles.mjs'
 /** @import { Role } from './roles.mjs' */

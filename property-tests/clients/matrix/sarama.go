@@ -1,6 +1,11 @@
 // client: sarama | sarama | env GO111MODULE=off GOPATH=/usr/share/gocode CGO_ENABLED=0 go run FILE
 // roles: producer consumer
 // backoff: 4 | Consumer.Retry.Backoff and Consumer.Group.Rebalance.Retry.Backoff
+//
+// consumerGroup.newSession returns any connection error, and a closed connection is only noticed by its next request.
+// known: restart|scaling|killed|waking|undelete | consumer failed (EOF|.* tcp |.*run out of|.*not connected)
+// The producer retries three times, after 100 ms each.
+// known: killed|waking|outage | producer failed
 package main
 
 import (
