@@ -223,7 +223,10 @@ let private commands = [
 
             Expect.equal (hasAclAndTopics ()) (isShared, 1) "the logged commands")
 
-        onStore "new topics get the file's deleted ACLs, and existing ones do not" (fun startWith ->
+        onStore "new topics get the deleted ACLs without which they are open, and existing ones do not" (fun start ->
+            let startWith variables =
+                start (("ALLOW_EVERYONE_IF_NO_ACL_FOUND", "true") :: variables)
+
             let prefixed = reader.Replace("topic: t", "topic: t, pattern: prefixed")
             use first = startWith [] (prefixed + "topics: [t0]")
             tool first 0 "acl delete a --execute" |> ignore
