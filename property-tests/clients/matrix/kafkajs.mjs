@@ -35,7 +35,10 @@ async function transact(role, producer, { topic, partition, messages }, from) {
   if (left.length > 0) {
     const transaction = await producer.transaction()
     const copies = left.map(message => ({ key: role.receive({ topic, partition, ...message }), value: '' }))
-    await transaction.send({ topic: 'out', messages: copies })
+    // sendMessages retries by broker, so it drops or repeats the records of several partitions whose leaders move.
+    for (const copy of copies) {
+      await transaction.send({ topic: 'out', messages: [copy] })
+    }
     const partitions = [{ partition, offset: `${Number(left.at(-1)?.offset) + 1}` }]
     await transaction.sendOffsets({ consumerGroupId: role.name, topics: [{ topic, partitions }] })
     await transaction.commit()
