@@ -41,19 +41,26 @@ let private sharedAddress =
         task {
             let space, time = MemorySpace(), ManualTime()
             let! one = join space time 9001 [ "outside", 19001 ]
+
+            let topic =
+                CreateTopicsRequest.CreatableTopic(Name = "t", NumPartitions = 1, ReplicationFactor = 1s)
+
+            let! _ =
+                one.Ask<_, CreateTopicsResponse>(CreateTopicsRequest(Topics = [| topic |]), 7)
+
+            let! _ =
+                one.Ask<_, OffsetCommitResponse>(GroupRequests.commitRequest "g" "t" [ 0, 0L ], 8)
+
             let! other = join space time 9002 [ "outside", 19001 ]
             time.Advance(TimeSpan.FromSeconds 1.1)
             let topics = [| MetadataRequest.MetadataRequestTopic(Name = "t") |]
 
             for desk in [ one; other ] do
                 let! metadata =
-                    desk.Ask<_, MetadataResponse>(MetadataRequest(Topics = topics, AllowAutoTopicCreation = true), 12)
+                    desk.Ask<_, MetadataResponse>(MetadataRequest(Topics = topics, AllowAutoTopicCreation = false), 12)
 
                 Expect.equal [ for broker in metadata.Brokers -> broker.NodeId, broker.Port ] [ 1, 19001 ] "brokers"
                 Expect.equal metadata.Topics[0].Partitions[0].LeaderId 1 "the leader"
-
-                let! _ =
-                    desk.Ask<_, OffsetCommitResponse>(GroupRequests.commitRequest "g" "t" [ 0, 0L ], 8)
 
                 let! listed = desk.Ask<_, ListGroupsResponse>(ListGroupsRequest(), 4)
                 Expect.equal [ for group in listed.Groups -> group.GroupId ] [ "g" ] "groups"
