@@ -1,5 +1,5 @@
-using Tansu.Broker.Access;
 using Microsoft.FSharp.Collections;
+using Tansu.Broker.Access;
 using Tansu.Domain;
 
 namespace Tansu.Broker.Handlers;
