@@ -34,6 +34,8 @@ type NodeWatch = internal {
     IsReadingFree: bool
     LastRead: Map<int, Node> option
     Known: Map<int, WatchedNode>
+    /// The nodes that may be live or have just left. `Known` has every address ever used, so requests do not walk it.
+    Recent: Set<int>
     Connected: Set<int>
     /// The rack of each peer. A disconnected node stays until it renews, so a crash moves only its own partitions.
     Peers: Map<int, string | null>
@@ -58,6 +60,7 @@ module NodeWatch =
         IsReadingFree = isReadingFree
         LastRead = None
         Known = Map.empty
+        Recent = Set.empty
         Connected = Set.empty
         Peers = Map.empty
         UnhealthySince = Map.empty
@@ -66,8 +69,11 @@ module NodeWatch =
     let private isSelf watch (node: Node) =
         node.Port = watch.OwnPort && node.Host = watch.OwnHost
 
+    let private recent watch =
+        Set.toList watch.Recent |> List.choose watch.Known.TryFind
+
     let private trySelf watch =
-        watch.Known.Values |> Seq.tryFind (fun one -> isSelf watch one.Node)
+        recent watch |> List.tryFind (fun one -> isSelf watch one.Node)
 
     let private isPeer watch (one: WatchedNode) = watch.Peers.ContainsKey one.Node.Id
 
@@ -79,7 +85,7 @@ module NodeWatch =
         && (now - one.SeenAt < one.LiveFor || watch.Connected.Contains one.Node.Id)
 
     let private liveOthers now watch =
-        List.ofSeq watch.Known.Values
+        recent watch
         |> List.filter (fun one -> isLive now watch one && not (isSelf watch one.Node))
 
     let private renewal now writtenAtMs watch (node: Node) : WatchedNode = {
@@ -129,13 +135,28 @@ module NodeWatch =
             else
                 { next with Peers = next.Peers.Remove id; UnhealthySince = next.UnhealthySince.Remove id }
 
+    let private hasJustLeft (now: TimeSpan) watch (one: WatchedNode) =
+        match watch.UnhealthySince.TryFind one.Node.Id, one.Change with
+        | Some at, _
+        | None, LeaseChange.Left at -> (now - at).TotalMilliseconds < justLeftMs
+        | None, (LeaseChange.Renewed | LeaseChange.Shortened) -> false
+
+    let private findRecent now watch =
+        let add (ids: Set<int>) id (one: WatchedNode) =
+            if isSelf watch one.Node || isLive now watch one || hasJustLeft now watch one then
+                ids.Add id
+            else
+                ids
+
+        Map.fold add watch.Connected watch.Known
+
     /// Takes in the nodes of the metadata log, whose newest entry has the time `writtenAtMs`.
     let learn now wallClockMs writtenAtMs isLeaving (nodes: Map<int, Node>) watch =
         match watch.LastRead with
         | Some last when obj.ReferenceEquals(last, nodes) -> watch
         | _ ->
             let next = Map.fold (learnNode now wallClockMs writtenAtMs isLeaving) watch nodes
-            { next with LastRead = Some nodes }
+            { next with LastRead = Some nodes; Recent = findRecent now next }
 
     /// A node has a rack only if all its brokers have the same.
     let private connect watch (struct (id, rack: string | null)) =
@@ -146,7 +167,8 @@ module NodeWatch =
 
     /// Takes in the node and rack of each connected broker.
     let learnConnections brokers watch =
-        Array.fold connect { watch with Connected = Set.empty } brokers
+        let next = Array.fold connect { watch with Connected = Set.empty } brokers
+        { next with Recent = Set.union next.Recent next.Connected }
 
     /// Takes in the node of each broker, and whether that broker is unhealthy. A node needs one healthy broker.
     let learnHealth now (brokers: struct (int * bool)[]) watch =
@@ -229,15 +251,9 @@ module NodeWatch =
 
     /// The nodes that have left or become unhealthy within the last second, except those that are still advertised.
     let justLeft (now: TimeSpan) (advertised: Node[]) watch = [|
-        for one in watch.Known.Values do
-            match watch.UnhealthySince.TryFind one.Node.Id, one.Change with
-            | Some at, _
-            | None, LeaseChange.Left at ->
-                let isRecent = (now - at).TotalMilliseconds < justLeftMs
-
-                if isRecent && not (Array.contains one.Node advertised) then
-                    one.Node
-            | None, (LeaseChange.Renewed | LeaseChange.Shortened) -> ()
+        for one in recent watch do
+            if hasJustLeft now watch one && not (Array.contains one.Node advertised) then
+                one.Node
     |]
 
     /// The rack of each node, or null. This broker's node has none if another broker at its address is elsewhere.

@@ -223,6 +223,22 @@ let tests =
             first.Submit(NodeWatch.registration first.Now first.Watch)
             Expect.isFalse (NodeWatch.isLeaseShortened first.Watch) "renewed"
 
+        testCase "old addresses add nothing to the cost of the roles"
+        <| fun () ->
+            let allocatedAfter count =
+                let log = Log false
+
+                for number in 1..count do
+                    Broker(log, $"old-{number}").Start().Leave()
+
+                let broker = Broker(log, "new").Start()
+                Expect.equal broker.Roles ([ count + 1 ], [ count + 1 ]) "the only node"
+                let before = GC.GetAllocatedBytesForCurrentThread()
+                broker.Roles |> ignore
+                GC.GetAllocatedBytesForCurrentThread() - before
+
+            Expect.isLessThan (allocatedAfter 300) (2L * allocatedAfter 1) "allocated bytes"
+
         testCase "a broker that comes and goes does not revive a crashed single broker"
         <| fun () ->
             let log = Log false
