@@ -12,6 +12,9 @@ public static class StoreVerifier
     private const int Writers = 32;
     private const int WritersAtStart = 16;
 
+    /// <summary>Each writer needs a TLS handshake, which a broker that scales to zero pays for at every wake.</summary>
+    private const int WritersAtRestart = 4;
+
     /// <summary>The second snapshot replaces a hint that was read, and not one that was written.</summary>
     private const int Restarts = 2;
 
@@ -34,7 +37,12 @@ public static class StoreVerifier
     /// <exception cref="StoreUnavailableException">The store did not answer, so the check has no result.</exception>
     public static Task CheckAsync(IStore store, StorePatience patience, CancellationToken cancellationToken)
     {
-        var writers = store is IScratchLogs { LimitsWritesOfAnObject: true } ? 1 : WritersAtStart;
+        var writers = store switch
+        {
+            IScratchLogs { LimitsWritesOfAnObject: true } => 1,
+            IScratchLogs { HasCluster: true } => WritersAtRestart,
+            _ => WritersAtStart,
+        };
         return RunAsync(store, rounds: 1, writers, waitsForCleanUp: false, patience, cancellationToken);
     }
 

@@ -120,6 +120,8 @@ internal sealed class AzureContainer(S3Http http, AzureSettings settings) : IObj
             : page with { Objects = [.. page.Objects.Where(found => string.CompareOrdinal(found.Key, startAfter) > 0)] };
     }
 
+    public bool SeeksInListings => false;
+
     /// <summary>A hierarchical namespace keeps a directory after its last blob is deleted.</summary>
     public async Task<int> DeleteDirectoriesAsync(string prefix, CancellationToken cancellationToken)
     {

@@ -6,6 +6,9 @@ internal interface IScratchLogs
     /// <summary>Whether the store allows only one write a second to an object (<see cref="S3KeyWrites"/>).</summary>
     bool LimitsWritesOfAnObject { get; }
 
+    /// <summary>Whether the store is known to hold a cluster, so that an earlier start has checked it.</summary>
+    bool HasCluster { get; }
+
     /// <summary>Rejects a server whose conditional writes are known to fail too rarely for a race to show it.</summary>
     /// <exception cref="StoreRefusedException">The server is unsafe.</exception>
     void ThrowIfKnownToBeUnsafe();

@@ -45,6 +45,12 @@ public sealed record StoreLimits(int InlinePayloadBytes, TimeSpan DefaultCommitI
     public int SnapshotEveryEntries { get; init; } = DefaultSnapshotEveryEntries;
 
     /// <summary>
+    /// The minimum weight of an entry when the entries after a snapshot are compared with its size. Above 0 if a start
+    /// needs a request for each entry. A graceful shutdown then saves snapshots too.
+    /// </summary>
+    public int SnapshotMinEntryBytes { get; init; }
+
+    /// <summary>
     /// The default of <c>--node-lease-ms</c>: how long clients are told of a broker after its last sign of life. Each
     /// sign is a write to the store.
     /// </summary>

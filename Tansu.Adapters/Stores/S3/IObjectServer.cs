@@ -21,6 +21,9 @@ internal interface IObjectServer : IDisposable
     /// </summary>
     bool ListsInOrder => true;
 
+    /// <summary>Whether a listing from a key takes one request, however many keys precede it.</summary>
+    bool SeeksInListings => ListsInOrder;
+
     /// <summary>Reads a range of an object, or the part of the range that exists.</summary>
     /// <param name="key">The object's key.</param>
     /// <param name="position">Distance in bytes from the object's start to the range.</param>

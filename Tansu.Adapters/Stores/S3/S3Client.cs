@@ -35,6 +35,9 @@ internal sealed class S3Client : IAsyncDisposable
     /// <summary>The number of connections that reads of records may take.</summary>
     private const int MaxReads = S3Http.MaxConnections / 4 * 3;
 
+    /// <summary>The number of connections that all logs together may take while they catch up.</summary>
+    private const int MaxBacklogReads = 24;
+
     private readonly IObjectServer _server;
     private readonly S3Http _http;
     private readonly StoreOptions _options;
@@ -60,6 +63,7 @@ internal sealed class S3Client : IAsyncDisposable
         _options = options;
         _ranges = new S3Ranges(this);
         _reads = new ReadGate(MaxReads, options.RequestTimeout, options.TimeProvider);
+        BacklogReads = new ReadGate(MaxBacklogReads, options.RequestTimeout, options.TimeProvider);
         _hedger = options.Hedges ? new Hedger(options.TimeProvider, Requests) : null;
         _server = place.Connect(_http);
     }
@@ -82,6 +86,12 @@ internal sealed class S3Client : IAsyncDisposable
     public string? Software => _http.Software;
 
     public StoreOptions Options => _options;
+
+    /// <summary>Limits the reads of logs that catch up, since a TLS handshake costs more than several reads.</summary>
+    public ReadGate BacklogReads { get; }
+
+    /// <inheritdoc cref="IObjectServer.SeeksInListings"/>
+    public bool SeeksInListings => _server.SeeksInListings;
 
     public void Notice(string message) => _options.OnNotice?.Invoke(message);
 
@@ -436,7 +446,8 @@ internal sealed class S3Client : IAsyncDisposable
         return true;
     }
 
-    private async Task<ObjectPage> ListPageAsync(
+    /// <summary>Lists one page, in the server's order.</summary>
+    public async Task<ObjectPage> ListPageAsync(
         string prefix,
         string? startAfter,
         int pageKeys,

@@ -8,7 +8,7 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     /// <summary>
     /// The most bytes that the first GET of an entry reads: most heads, and small entries completely.
     /// </summary>
-    public const int FirstBytes = 64 * 1024;
+    private const int FirstBytes = 64 * 1024;
 
     /// <summary>
     /// The most frames to remember for each log, at some 80 bytes each. A forgotten one costs another request.
@@ -19,6 +19,10 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     private const int MaxStartBytes = 512 * 1024;
 
     private const int MaxLooksBeyondEnd = 5;
+    private const int MaxListed = 1000;
+
+    /// <summary>Reads of this many entries are polls, which never wait for another log's backlog.</summary>
+    private const int MaxPollCount = 4;
 
     /// <summary>
     /// The first time, a missing entry counts as the end only if at least this many numbers behind it are free too.
@@ -34,6 +38,9 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     /// </summary>
     private Kept? _kept;
     private volatile bool _hasSeenEnd;
+
+    /// <summary>A number from which a listing has found no entries, so that no gap can begin there or later.</summary>
+    private long _listedEnd = long.MaxValue;
 
     /// <summary>The current timestamp, for <see cref="IsRecent"/>.</summary>
     public long Now => client.Clock.GetTimestamp();
@@ -81,23 +88,62 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     }
 
     /// <summary>
+    /// Counts up to a thousand entries from a number on, with one listing. Returns null if that fails or shows a gap.
+    /// </summary>
+    public async Task<int?> TryCountAsync(long first, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var page = await client
+                .ListPageAsync(keys.Entries, keys.Entry(first - 1), MaxListed, continuation: null, cancellationToken)
+                .ConfigureAwait(false);
+            var next = first;
+            foreach (var found in page.Objects)
+            {
+                if (S3Keys.NumberOf(found.Key) != next++)
+                {
+                    return null;
+                }
+            }
+
+            if (page.Continuation is null)
+            {
+                Volatile.Write(ref _listedEnd, next);
+            }
+
+            // A versioned bucket can return an empty page before further keys.
+            return next > first || page.Continuation is null ? (int)(next - first) : null;
+        }
+        catch (StoreUnavailableException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>
     /// Reads the heads of consecutive entries at the same time, up to the first one that does not exist or that the
-    /// store fails to give.
+    /// store fails to give. A backlog is read within <see cref="S3Client.BacklogReads"/>.
     /// </summary>
     /// <exception cref="EntryMissingException">
     /// A missing entry has others behind it: it was trimmed, or lost (for example in an incomplete copy of a bucket).
     /// Creating it again would mix two histories.
     /// </exception>
     /// <exception cref="StoreUnavailableException">The store failed to give the first entry.</exception>
-    public async Task<EntryHeads> ReadHeadsAsync(long first, int count, CancellationToken cancellationToken)
+    public async Task<EntryHeads> ReadHeadsAsync(
+        long first, int count, bool isBacklog, CancellationToken cancellationToken)
     {
         var kept = Interlocked.Exchange(ref _kept, null) is { } last && IsRecent(last.ReadAt) ? last : null;
         var oldestReadAt = kept?.ReadAt ?? Now;
         var reads = new Task<EntryHead?>[count];
         for (var i = 0; i < count; i++)
         {
-            reads[i] = kept?.Reads.GetValueOrDefault(first + i) ?? ReadHeadAsync(first + i, cancellationToken);
+            reads[i] = kept?.Reads.GetValueOrDefault(first + i) ?? ReadAsync(first + i);
         }
+
+        Task<EntryHead?> ReadAsync(long number) => isBacklog && count > MaxPollCount
+            ? client.BacklogReads.RunAsync(
+                $"Reading {keys.Entry(number)}", 0, () => ReadHeadAsync(number, cancellationToken), cancellationToken)
+            : ReadHeadAsync(number, cancellationToken);
 
         await SettleAsync(first, reads, cancellationToken).ConfigureAwait(false);
         var heads = new List<EntryHead>(count);
@@ -110,7 +156,7 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
                 {
                     // Wait for the other reads: as long as one is unanswered, another entry may follow.
                     await Task.WhenAll(reads[(i + 1)..]).ConfigureAwait(false);
-                    if (_hasSeenEnd || !await ExistsAnyAsync(
+                    if (_hasSeenEnd || first + i >= Volatile.Read(ref _listedEnd) || !await ExistsAnyAsync(
                         first + count, FreeBehindEnd - (count - i - 1), cancellationToken).ConfigureAwait(false))
                     {
                         _hasSeenEnd = true;

@@ -132,7 +132,8 @@ internal sealed class S3EventLog : IEventLog
     private async Task<EntryHeads> ReadUntrimmedAsync(long after, int maxEntries, CancellationToken cancellationToken)
     {
         var asked = _protection.Now;
-        var reading = _readAhead.ReadAsync(after + 1, maxEntries, cancellationToken);
+        var isCatchingUp = after >= _continuity.Seen.Value.Number && !_client.Options.IsReadOnly;
+        var reading = _readAhead.ReadAsync(after + 1, maxEntries, isCatchingUp, cancellationToken);
         await RequireValidAsync(after + 1, reading, cancellationToken).ConfigureAwait(false);
         var heads = await reading.ConfigureAwait(false);
         _continuity.NoteContact(asked.Timestamp);
@@ -185,21 +186,31 @@ internal sealed class S3EventLog : IEventLog
     {
         Check(cancellationToken);
         var hint = await ReadHintAsync(cancellationToken).ConfigureAwait(false);
-        var noting = Task.CompletedTask;
-        if (belowNumber == long.MaxValue)
+        if (belowNumber < long.MaxValue)
         {
-            _readAhead.ExpectBacklog();
-            if (hint.Newest > 0)
-            {
-                // The caller reads on from the newest snapshot. Reading those entries now saves a round trip.
-                _readAhead.Start(hint.Newest + 1, cancellationToken);
-                noting = _continuity.NoteSnapshotAsync(hint.Newest, cancellationToken);
-            }
+            return await _snapshots.LoadAsync(hint, belowNumber, cancellationToken).ConfigureAwait(false);
         }
 
+        // The caller reads on from the newest snapshot. Finding those entries now saves a round trip.
+        var listing = Task.FromResult(false);
+        if (_client.SeeksInListings && !_isKnownToBeNew)
+        {
+            listing = _readAhead.ListAsync(hint.Newest + 1, cancellationToken);
+        }
+        else if (hint.Newest > 0)
+        {
+            _readAhead.Start(hint.Newest + 1, cancellationToken);
+        }
+
+        var noting = hint.Newest > 0
+            ? _continuity.NoteSnapshotAsync(hint.Newest, cancellationToken)
+            : Task.CompletedTask;
         var loading = _snapshots.LoadAsync(hint, belowNumber, cancellationToken);
-        await Task.WhenAll(loading, noting).ConfigureAwait(false);
-        return await loading.ConfigureAwait(false);
+        await Task.WhenAll(loading, noting, listing).ConfigureAwait(false);
+        var wasEnd = await listing.ConfigureAwait(false);
+        _isKnownToBeNew |= wasEnd && hint.Newest == 0;
+        var loaded = await loading.ConfigureAwait(false);
+        return loaded?.Number == hint.Newest ? loaded with { Previous = hint.Older, WasEnd = wasEnd } : loaded;
     }
 
     public async ValueTask TrimAsync(long below, CancellationToken cancellationToken)

@@ -4,29 +4,33 @@ namespace Tansu.Adapters.Stores;
 /// <summary>Decides how many entries to request at once.</summary>
 /// <remarks>
 /// The number is one more than the last read found, so that a single round trip also shows the end of the log. It
-/// doubles as long as all requested entries exist. At a start it rises at once, since clients wait for each round trip.
+/// doubles as long as all requested entries exist. A start requests the entries that a listing has found.
 /// </remarks>
 internal sealed class S3ReadAhead(S3Entries entries)
 {
     private const int InitialCount = 16;
     private const int MaxCount = 64;
 
-    /// <summary>The most entries of a read at a start: the usual distance between two snapshots.</summary>
-    private const int MaxStartCount = StoreLimits.DefaultSnapshotEveryEntries;
-
-    /// <summary>A read at a start should bring no more bytes than any other read can, for slow networks.</summary>
-    private const int MaxStartBytes = MaxCount * S3Entries.FirstBytes;
-
     private int _count = InitialCount;
 
-    /// <summary>The count for the next read of a start; 0 once a read has found the end, or has failed.</summary>
-    private int _startCount;
+    /// <summary>The entries that a start has listed; null once a read has found the end.</summary>
+    private volatile Listed? _listed;
     private Ahead? _ahead;
 
-    /// <summary>Notes that the caller will read all entries after the newest snapshot.</summary>
-    public void ExpectBacklog() => Volatile.Write(ref _startCount, Volatile.Read(ref _count));
+    /// <summary>Lists the entries that the caller will request soon. Returns true if there are none.</summary>
+    public async Task<bool> ListAsync(long first, CancellationToken cancellationToken)
+    {
+        if (await entries.TryCountAsync(first, cancellationToken).ConfigureAwait(false) is not { } count)
+        {
+            return false;
+        }
 
-    /// <summary>Begins to read entries that the caller will request soon.</summary>
+        _listed = new Listed(first, first + count);
+        Volatile.Write(ref _count, 1);
+        return count == 0;
+    }
+
+    /// <summary>Begins to read entries that the caller will request soon, where a listing would be slow.</summary>
     public void Start(long first, CancellationToken cancellationToken)
     {
         if (Volatile.Read(ref _ahead) is { } ahead && ahead.First == first && entries.IsRecent(ahead.StartedAt))
@@ -35,7 +39,7 @@ internal sealed class S3ReadAhead(S3Entries entries)
             return;
         }
 
-        var reading = entries.ReadHeadsAsync(first, InitialCount, cancellationToken);
+        var reading = entries.ReadHeadsAsync(first, InitialCount, isBacklog: true, cancellationToken);
         reading.ContinueWith(
             static failed => _ = failed.Exception,
             CancellationToken.None,
@@ -47,42 +51,36 @@ internal sealed class S3ReadAhead(S3Entries entries)
     /// <summary>
     /// Reads heads from a number on. Returns none only if there was none at some moment since the call began.
     /// </summary>
-    public async Task<EntryHeads> ReadAsync(long first, int maxEntries, CancellationToken cancellationToken)
+    public async Task<EntryHeads> ReadAsync(
+        long first, int maxEntries, bool isCatchingUp, CancellationToken cancellationToken)
     {
-        var startCount = Interlocked.Exchange(ref _startCount, 0);
         if (Interlocked.Exchange(ref _ahead, null) is { } ahead
             && ahead.First == first
             && entries.IsRecent(ahead.StartedAt)
             && await FoundAsync(ahead.Reading, cancellationToken).ConfigureAwait(false) is { Count: > 0 } found)
         {
             var wasEnd = found.IsEnd && found.Count <= maxEntries;
-            Volatile.Write(ref _count, wasEnd ? 1 : InitialCount);
-            ContinueStart(startCount, found);
+            Volatile.Write(ref _count, wasEnd ? 1 : MaxCount);
             return new([.. found.Take(maxEntries)], isEnd: false) { WasEnd = wasEnd, IsCutShort = found.IsCutShort };
         }
 
-        var count = Math.Clamp(startCount > 0 ? startCount : Volatile.Read(ref _count), 1, maxEntries);
-        var heads = await entries.ReadHeadsAsync(first, count, cancellationToken).ConfigureAwait(false);
+        var known = _listed is { } listed && first >= listed.First ? Math.Max(0, listed.End - first) : 0;
+        var count = (int)Math.Clamp(known > 0 ? known + 1 : Volatile.Read(ref _count), 1, maxEntries);
+        var heads = await entries.ReadHeadsAsync(first, count, isCatchingUp || known > 0, cancellationToken)
+            .ConfigureAwait(false);
         if (!heads.IsCutShort)
         {
             // The backlog of a start says nothing about the rate of new entries.
-            var next = heads.Count == count ? count * 2 : startCount > InitialCount ? 1 : heads.Count + 1;
+            var next = heads.Count == count ? count * 2 : known > 0 ? 1 : heads.Count + 1;
             Volatile.Write(ref _count, Math.Min(next, MaxCount));
         }
 
-        ContinueStart(startCount, heads);
-        return heads;
-    }
-
-    /// <summary>Plans a large read if a start has found all entries that it asked for.</summary>
-    private void ContinueStart(int startCount, EntryHeads heads)
-    {
-        if (startCount > 0 && heads is { Count: >= InitialCount, IsEnd: false, IsCutShort: false })
+        if (heads.IsEnd)
         {
-            var meanBytes = heads.Average(
-                static head => Math.Min((long)head.Head.Length + head.PayloadLength, S3Entries.FirstBytes));
-            Volatile.Write(ref _startCount, (int)Math.Min(MaxStartBytes / meanBytes, MaxStartCount));
+            _listed = null;
         }
+
+        return heads;
     }
 
     /// <summary>
@@ -101,6 +99,8 @@ internal sealed class S3ReadAhead(S3Entries entries)
             return null;
         }
     }
+
+    private sealed record Listed(long First, long End);
 
     private sealed record Ahead(long First, long StartedAt, Task<EntryHeads> Reading);
 }

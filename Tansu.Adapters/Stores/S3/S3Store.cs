@@ -53,6 +53,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     {
         DataObjectBytes = 8 * 1024 * 1024,
         ReadAheadBytes = 4 * 1024 * 1024,
+        SnapshotMinEntryBytes = 4 * 1024,
         NeedsVerification = true,
     };
 
@@ -275,6 +276,8 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     }
 
     bool IScratchLogs.LimitsWritesOfAnObject => LimitsWritesOfAnObject;
+
+    bool IScratchLogs.HasCluster => _cluster is not null;
 
     private bool LimitsWritesOfAnObject => _hasLimitedWrites || _client.Settings.LimitsWritesOfAnObject;
 
