@@ -293,9 +293,9 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     /// <summary>Entries below this number are not needed for the history either.</summary>
     internal long KeptFrom => _fold.Snapshots.KeptFrom;
 
-    /// <summary>Saves a checkpoint if one is due.</summary>
+    /// <summary>Saves a checkpoint if one is due, after any trim that a shutdown has left out.</summary>
     internal Task KeepHistoryAsync(CancellationToken cancellationToken) =>
-        _fold.Snapshots.KeepHistoryAsync(cancellationToken);
+        _fold.Snapshots.MaintainAsync(cancellationToken);
 
     /// <summary>Gives up the past that needs entries below <see cref="TrimBelow"/>, for an erasure.</summary>
     internal Task ForgetHistoryAsync(CancellationToken cancellationToken) =>
@@ -331,6 +331,16 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         await Completion.Settled();
         await _fold.Snapshots.LastSave;
     }
+
+    /// <summary>Saves a snapshot after <see cref="StopAsync"/>, so that the next start reads no entries.</summary>
+    /// <remarks>
+    /// A snapshot has neither the log's role nor its writer's address. It must not hide an entry from which a starting
+    /// broker needs them.
+    /// </remarks>
+    internal Task SaveFinalSnapshotAsync(bool isLastBroker, CancellationToken cancellationToken) =>
+        IsRead && Completion.IsCompletedSuccessfully && Current.Note is null && (IsWriter || isLastBroker)
+            ? _fold.Snapshots.SaveFinalAsync(cancellationToken)
+            : Task.CompletedTask;
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()

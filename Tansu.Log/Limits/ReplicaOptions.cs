@@ -124,6 +124,12 @@ public sealed record ReplicaOptions
     /// </summary>
     public double SnapshotLeastShareOfState { get; init; } = 0.25;
 
+    /// <summary>
+    /// The minimum bytes that an entry counts towards <see cref="SnapshotLeastShareOfState"/>, for a store in which
+    /// each entry costs a starting broker a request.
+    /// </summary>
+    public int SnapshotMinEntryBytes { get; init; }
+
     /// <summary>The most entries that one read brings.</summary>
     internal int EntriesAtOnce => Math.Min(SnapshotEveryEntries, StoredLog.EntriesAtOnce);
 

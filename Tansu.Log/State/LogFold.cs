@@ -100,15 +100,15 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
     {
         var patience = _options.Patience;
         Restore(await patience.RunAsync(() => Snapshots.LoadAsync(cancellationToken), cancellationToken) ?? _current);
-        bool isMore;
-        do
+        var isMore = !Snapshots.LoadedEnd;
+        while (isMore)
         {
             var read = await patience.RunAsync(() => ReadOnceAsync(cancellationToken), cancellationToken);
 
             // An open log's state may always be a little behind, and another read would cost every start a round trip.
             isMore = !read.IsEnd && !(read.WasEnd && _current.Note is null);
         }
-        while (isMore);
+
         EndOpening();
     }
 

@@ -38,6 +38,12 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
     private long _trimBelow = 1;
     private volatile bool _isWanted;
 
+    /// <summary>Whether the start has found entries that the snapshot of a shutdown has left untrimmed.</summary>
+    private volatile bool _isTrimOwed;
+
+    /// <summary>Whether the log had no later entry while the last snapshot was loaded.</summary>
+    public bool LoadedEnd { get; private set; }
+
     /// <summary>Entries below this number are no longer needed, as far as this broker has found.</summary>
     public long TrimBelow => Interlocked.Read(ref _trimBelow);
 
@@ -69,7 +75,9 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
 
         var isWanted = _isWanted && isAskedFor && LastSave.IsCompleted;
         var isDue = _entries >= options.SnapshotEveryEntries || _eventBytes >= options.SnapshotEveryEventBytes;
-        if (!isWanted && (!isDue || _eventBytes < _savedBytes * options.SnapshotLeastShareOfState || !LastSave.IsCompleted))
+        var weight = Math.Max(_eventBytes, _entries * options.SnapshotMinEntryBytes);
+        var isWorthwhile = weight >= _savedBytes * options.SnapshotLeastShareOfState;
+        if (!isWanted && (!isDue || !isWorthwhile || !LastSave.IsCompleted))
         {
             return;
         }
@@ -88,6 +96,24 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
     /// <summary>Makes a snapshot due with this broker's next entry, however few entries there are.</summary>
     public void Want() => _isWanted = true;
 
+    /// <summary>Saves the state of a stopped log, and leaves the trim to the next broker.</summary>
+    public async Task SaveFinalAsync(CancellationToken cancellationToken)
+    {
+        // Let the caller's deadline run while a large state is encoded.
+        await Task.Yield();
+        var published = current();
+        if (published.EntryNumber > _savedEntryNumber && !options.StateBudget.IsOverdrawn)
+        {
+            using var content = codec.EncodeSnapshot(published);
+            await log.SaveSnapshotAsync(published.EntryNumber, content.Payload(), cancellationToken);
+            _savedEntryNumber = published.EntryNumber;
+        }
+    }
+
+    /// <summary>Makes up for the trim that a shutdown has left out, and saves a checkpoint if one is due.</summary>
+    public Task MaintainAsync(CancellationToken cancellationToken) =>
+        _isTrimOwed ? TrimAsync(cancellationToken) : KeepHistoryAsync(cancellationToken);
+
     /// <summary>
     /// Trims as far as the history allows, and saves a checkpoint if one is due. Later calls trim more: the history
     /// moves on, and some stores delete entries only with a second call.
@@ -102,11 +128,12 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
         // Trim first, since a full store takes no checkpoint.
         await (_history?.ExpireAsync(TrimBelow, cancellationToken) ?? Task.CompletedTask);
         await log.TrimAsync(KeptFrom, cancellationToken);
+        _isTrimOwed = false;
         await KeepHistoryAsync(cancellationToken);
     }
 
     /// <summary>Saves a checkpoint if one is due. A log without snapshots still has all its entries.</summary>
-    public async Task KeepHistoryAsync(CancellationToken cancellationToken)
+    private async Task KeepHistoryAsync(CancellationToken cancellationToken)
     {
         if (_history is not null
             && _savedEntryNumber > 0
@@ -140,6 +167,8 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
                     _savedBytes = snapshot.Content.Length;
                     _entries = 0;
                     _eventBytes = 0;
+                    LoadedEnd = snapshot.WasEnd;
+                    RestoreTrimBound(snapshot.Previous, published.State);
                     return published;
                 }
             }
@@ -152,6 +181,17 @@ internal sealed class SnapshotKeeper<TState, TEvent>(
         }
 
         return null;
+    }
+
+    private void RestoreTrimBound(long previous, TState state)
+    {
+        // Round down, or each short run would pay for a checkpoint and a trim of a few entries.
+        var replaced = previous - (previous % options.SnapshotEveryEntries);
+        if (replaced > 0 && options.Trims && current().EntryNumber == 0)
+        {
+            Interlocked.Exchange(ref _trimBelow, Math.Min(replaced + 1, oldestEntry(state)));
+            _isTrimOwed = true;
+        }
     }
 
     /// <param name="published">The state to save.</param>
