@@ -30,6 +30,9 @@ internal sealed record BrokerPorts(
     /// <summary>Changes the limits that no flag sets.</summary>
     public Func<ClusterOptions, ClusterOptions> Tune { get; init; } = static options => options;
 
+    /// <summary>False if the owner moves the clock, and runs the work that becomes due itself.</summary>
+    public bool FollowsCalendar { get; init; } = true;
+
     public BrokerObserver Observer { get; init; } = new();
 }
 

@@ -113,6 +113,10 @@ internal sealed class BrokerRuntime(BrokerPorts ports) : IAsyncDisposable
             var apis = await preparing;
             ports.Listeners.Start(BrokerWiring.DispatcherOf(_open.Core, apis));
             ports.Observer.OnServing(_open.Core, apis);
+            if (ports.FollowsCalendar)
+            {
+                _open.Core.Cluster.FollowCalendar();
+            }
         }
 
         return await _open.Ended.WaitAsync(stop);

@@ -108,6 +108,20 @@ module SegmentRolls =
                     OpenedMs = min (timestampOf run) run.WrittenByMs
             }
 
+    /// Begins a replay with a whole run, of whose batches only the first timestamp is known. None if a segment may
+    /// roll within the run.
+    let tryBegin (firstTimestampMs: int64) (run: RecordRun) (segment: ActiveSegment) =
+        if
+            segment.Bytes = 0L
+            && run.BaseOffset >= segment.NextOffset
+            && firstTimestampMs >= 0L
+            && run.Bytes <= segment.RollBytes
+            && run.MaxTimestampMs - firstTimestampMs <= segment.RollMs
+        then
+            ValueSome(append { run with RecordRun.MaxTimestampMs = firstTimestampMs } segment)
+        else
+            ValueNone
+
     /// Rolls a segment whose time is up. Kafka waits for the next record, but replaced values have a deadline here.
     /// Timestamps may be old, as in a mirrored topic, so the time counts from the topic's creation at the earliest.
     let rollIfDue (createdAtMs: int64) (nowMs: int64) (segment: ActiveSegment) =

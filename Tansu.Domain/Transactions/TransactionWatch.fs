@@ -30,6 +30,9 @@ module TransactionWatch =
     /// The time for which a broker leaves a transaction to the responsible broker, which may no longer exist.
     let private takeoverMs = 3000.0
 
+    /// The clock skew that a stored start time may have.
+    let private skewMs = 5000L
+
     /// The watch before the first search.
     let start () = { LastLearned = [||]; Unfinished = [||]; LastSearched = [||]; Uncoordinated = Dictionary() }
 
@@ -65,6 +68,20 @@ module TransactionWatch =
     /// Makes every unfinished transaction older by this time.
     let skip (time: TimeSpan) watch =
         let age _ (one: WatchedTransaction) = { one with Since = one.Since - time }
+        { watch with Unfinished = Array.map (Map.map age) watch.Unfinished }
+
+    /// Counts the ongoing transactions from their stored start times, or short runs of a broker would never end them.
+    /// Each producer keeps `graceMs` to finish.
+    let backdate (now: TimeSpan) (wallClockMs: int64) (graceMs: int) watch =
+        let age _ (one: WatchedTransaction) =
+            let openMs = wallClockMs - one.Transaction.StartTimeMs - skewMs
+            let spentMs = min openMs (int64 (one.Transaction.TimeoutMs - graceMs))
+
+            if Transaction.isOngoing one.Transaction && spentMs > 0L then
+                { one with Since = min one.Since (now - TimeSpan.FromMilliseconds(float spentMs)) }
+            else
+                one
+
         { watch with Unfinished = Array.map (Map.map age) watch.Unfinished }
 
     /// The transactions to abort or complete now, longest overdue first. A shard's maintenance owner acts first.

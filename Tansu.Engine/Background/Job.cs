@@ -11,15 +11,25 @@ namespace Tansu.Engine.Background;
 internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runAsync)
 {
     private volatile WakeSignal? _signal;
-    private volatile TaskCompletionSource? _backoff;
+    private volatile TaskCompletionSource? _rest;
     private bool _isWoken;
     private long _runs;
     private long _failures;
+    private long _dueMs = long.MaxValue;
+
+    /// <summary>Both clocks at the start of the last run.</summary>
+    private (DateTimeOffset Time, long Timestamp)? _begun;
 
     public string Name => name;
 
     /// <summary>The pause before the first run.</summary>
     public Pause FirstPause { get; init; }
+
+    /// <summary>Whether the time of a suspension counts towards the job's pauses, which must be finite.</summary>
+    public bool FollowsCalendar { get; init; }
+
+    /// <summary>The end of such a pause, in milliseconds since 1970; the maximum if there is none.</summary>
+    public long DueMs => Volatile.Read(ref _dueMs);
 
     /// <summary>The pause after a failed run doubles between these times, unless there is a handler.</summary>
     public (TimeSpan First, TimeSpan Longest) Backoff { get; init; } =
@@ -54,19 +64,36 @@ internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runA
     {
         if (IsFailing)
         {
-            Wake();
-            _backoff?.TrySetResult();
+            EndPause();
         }
     }
+
+    /// <summary>Ends both parts of the pause of a job that fails or follows the calendar.</summary>
+    public void EndPause()
+    {
+        Wake();
+        _rest?.TrySetResult();
+    }
+
+    /// <summary>Declares the current pause to be over by the calendar.</summary>
+    public void MakeDue() => Volatile.Write(ref _dueMs, 0);
 
     /// <summary>Lets a pause pass. Never continues on the caller's stack, which may hold a lock.</summary>
     internal async Task WaitAsync(Pause pause, TimeProvider clock, CancellationToken stopping)
     {
         var signal = _signal ??= new WakeSignal(clock);
-        if (pause.Rest > TimeSpan.Zero && IsFailing)
+        if (FollowsCalendar)
         {
-            _backoff = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            await _backoff.Task.WaitAsync(pause.Rest, clock, stopping).Settled();
+            // Count from the start of the last run, during which the machine may have been suspended.
+            var now = _begun is var (time, timestamp) ? time + clock.GetElapsedTime(timestamp) : clock.GetUtcNow();
+            var due = now + (pause.Rest > TimeSpan.Zero ? pause.Rest : TimeSpan.Zero) + pause.Idle.GetValueOrDefault();
+            Volatile.Write(ref _dueMs, due.ToUnixTimeMilliseconds());
+        }
+
+        if (pause.Rest > TimeSpan.Zero && (IsFailing || FollowsCalendar))
+        {
+            _rest = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            await _rest.Task.WaitAsync(pause.Rest, clock, stopping).Settled();
         }
         else if (pause.Rest > TimeSpan.Zero)
         {
@@ -82,6 +109,9 @@ internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runA
         {
             await Task.Yield();
         }
+
+        Volatile.Write(ref _dueMs, long.MaxValue);
+        _begun = (clock.GetUtcNow(), clock.GetTimestamp());
     }
 
     internal Task<Pause> RunAsync(CancellationToken stopping)

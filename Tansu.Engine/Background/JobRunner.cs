@@ -52,6 +52,15 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
         }
     }
 
+    /// <summary>The jobs whose pause is over at this time, in milliseconds since 1970.</summary>
+    public Job[] FindOverdue(long nowMs)
+    {
+        lock (_loops)
+        {
+            return [.. _loops.Select(static one => one.Job).Where(job => job.DueMs <= nowMs)];
+        }
+    }
+
     /// <summary>Retries failed jobs without waiting for their backoff.</summary>
     public void RetryFailed()
     {

@@ -49,6 +49,9 @@ public sealed class Cluster : IAsyncDisposable
     private readonly RoomProbe _roomProbe;
     private readonly TableKeeper? _tables;
     private readonly ForkParent? _parent;
+    private readonly DutyCalendar _calendar;
+    private readonly bool _savesFinalSnapshots;
+    private readonly bool _isNewCopy;
     private IDisposable? _signals;
 
     private Cluster(OpenedLogs logs, ClusterOptions options)
@@ -62,6 +65,10 @@ public sealed class Cluster : IAsyncDisposable
         (MaxCatalogAge, NodeLeaseTime) = (store.Limits.MaxCatalogAge, options.LeaseIn(store));
         ProduceWindow = logs.ReplicaOptions.CreateProduceWindow();
         _runner = new JobRunner(options);
+        var claimLease = ShardOpener.ClaimLease(options.PassInterval);
+        _calendar = new(identity.CreatedAtMs, options.PassInterval, claimLease, options.ErasePeriod);
+        _savesFinalSnapshots = store.Limits.SnapshotMinEntryBytes > 0;
+        _isNewCopy = logs.IsNewCopy;
         _roomProbe = new RoomProbe(store.FirstBlobs, ClusterShard.LogName(0), logs.ReplicaOptions);
         _nodeListeners = new NodeListeners(Self.Id, options.FurtherListeners);
         if (store.Limits.IsShared)
@@ -95,6 +102,7 @@ public sealed class Cluster : IAsyncDisposable
             IsLeaderOf = nodes.Keeps,
             FirstShards = identity.ShardCount,
             LearnShardsAsync = catalog.CatchUpAsync,
+            StoreClock = options.StoreClock,
             FindIdleAsync = id => shards.Of(id).Archive.FindTransactionAsync(id),
             StoreTimeout = options.StoreTimeout,
             TimeProvider = options.TimeProvider,
@@ -356,6 +364,33 @@ public sealed class Cluster : IAsyncDisposable
         }
     }
 
+    /// <summary>
+    /// Begins the work that became due while no broker ran, and does the same after each suspension. Call it once the
+    /// startup settings are applied, since they may lengthen retention.
+    /// </summary>
+    public void FollowCalendar()
+    {
+        if (IsReadOnly)
+        {
+            return;
+        }
+
+        // An empty shard is never claimed. The first one stands for the metadata log too.
+        var overdue = Shards.Where(static shard => shard.Index == 0 || shard.Replica.Current.EntryNumber > 0)
+            .Select(shard => shard.Compactor.FindOverdue(_calendar))
+            .ToList();
+
+        // The operator of an old backup may need the first minute to lengthen retention.
+        if (!_isNewCopy && overdue.Exists(static duties => duties.Maintenance))
+        {
+            _housekeeper.MakeDue();
+            Standby?.MakeDue(includesAudit: overdue.Exists(static duties => duties.StandbyAudit));
+        }
+
+        Transactions.Backdate();
+        _runner.Start(Stage.Housekeeping, new CalendarWatch(_runner, TryCheckClockAsync, _options).Job);
+    }
+
     /// <summary>Summarizes this broker's states, for <see cref="ClusterOptions.BeforeRollback"/>.</summary>
     public ViewBeforeRollback Summarize()
     {
@@ -525,6 +560,9 @@ public sealed class Cluster : IAsyncDisposable
             ? Task.CompletedTask
             : Standby.FlushAsync(grace * 2));
 
+        var begun = _options.TimeProvider.GetTimestamp();
+        var isLastBroker = Peers is not { Linked.Count: > 0 } && !_nodes.Registry.HasLiveOthers;
+
         // The last runs of these jobs end with the logs, and disposing waits for them.
         _ = _runner.StopAsync(Stage.Coordination);
         foreach (var shard in Shards)
@@ -539,8 +577,10 @@ public sealed class Cluster : IAsyncDisposable
         if (grace > TimeSpan.Zero && !IsReadOnly)
         {
             // A store behind a network may not answer, and must not delay the stop for long.
+            var saving = SaveFinalSnapshotsAsync(isLastBroker, grace - _options.TimeProvider.GetElapsedTime(begun));
             await _housekeeper.MarkLogsAsync().WaitAsync(
                 _nodeLease is null ? Timeout.InfiniteTimeSpan : grace / 2, _options.TimeProvider).Settled();
+            await saving;
         }
     }
 
@@ -599,7 +639,13 @@ public sealed class Cluster : IAsyncDisposable
         {
             PayloadBytes = Math.Min(8 * 1024 * 1024, _options.MaxEntryBytes),
             SweepEvery = _options.ErasePeriod,
-            Upkeep = logs.ReplicaOptions with { SnapshotEveryEntries = SnapshotEveryEntries },
+            Upkeep = logs.ReplicaOptions with
+            {
+                SnapshotEveryEntries = SnapshotEveryEntries,
+
+                // The bytes of snapshots may cross regions.
+                SnapshotMinEntryBytes = 0,
+            },
             TimeProvider = _options.TimeProvider,
             OnNotice = _options.OnNotice,
         });
@@ -675,6 +721,21 @@ public sealed class Cluster : IAsyncDisposable
                 shard.Replica.Poke();
             }
         }
+    }
+
+    /// <summary>Never fails, since a missing snapshot only makes the next start longer.</summary>
+    private async Task SaveFinalSnapshotsAsync(bool isLastBroker, TimeSpan timeout)
+    {
+        if (!_savesFinalSnapshots || timeout <= TimeSpan.Zero || Completion.IsFaulted)
+        {
+            return;
+        }
+
+        using var late = new CancellationTokenSource(timeout, _options.TimeProvider);
+        var saves = Shards.Select(shard => shard.Replica.SaveFinalSnapshotAsync(isLastBroker, late.Token))
+            .Append(_catalog.Replica.SaveFinalSnapshotAsync(isLastBroker, late.Token))
+            .Append(Schemas.Log?.Replica.SaveFinalSnapshotAsync(isLastBroker, late.Token) ?? Task.CompletedTask);
+        await Task.WhenAll(saves).WaitAsync(late.Token).Settled();
     }
 
     private async Task StopCatalogAsync(TimeSpan grace)

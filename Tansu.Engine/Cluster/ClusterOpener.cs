@@ -28,7 +28,11 @@ internal sealed record OpenedLogs(
     ShardOpener ShardOpener,
     ClusterNodes Nodes,
     ProducerIdSource ProducerIds,
-    RollbackRecovery? Recovery);
+    RollbackRecovery? Recovery)
+{
+    /// <summary>Whether this broker is the first to start on a backup, a restore or a fork.</summary>
+    public bool IsNewCopy { get; init; }
+}
 
 /// <summary>Opens and checks the logs of a cluster. Then registers this broker's node.</summary>
 internal static class ClusterOpener
@@ -80,6 +84,7 @@ internal static class ClusterOpener
                 ? new Peers(links, RandomGuid.Next(), CommandWire.Dialects, options.TimeProvider, options.OnNotice)
                 : null,
             SnapshotEveryEntries = store.Limits.SnapshotEveryEntries,
+            SnapshotMinEntryBytes = store.Limits.SnapshotMinEntryBytes,
             History = store.Limits.Forgets
                 ? null
                 : (store.FirstBlobs, () => known is null ? null : history.LengthOf(known.Current.State)),
@@ -152,6 +157,7 @@ internal static class ClusterOpener
         }
 
         known = opened;
+        var isNewCopy = UnusedCopy.Is(identity, opened.Current.State);
         if (options.ShardCount != identity.ShardCount && options.ShardCount != shards.Count)
         {
             options.OnNotice?.Invoke($"the cluster has {shards.Count} shard(s): --shards {options.ShardCount} is ignored");
@@ -229,7 +235,10 @@ internal static class ClusterOpener
         shards.ForEach(shard => shard.Reader.LeaderEpoch = shardOpener.LeaderEpoch);
         var nodes = new ClusterNodes(self, registry, catalogLog);
         return new OpenedLogs(
-            identity, store, parent, replicaOptions, catalogLog, cuts, shards, shardOpener, nodes, ids, recovery);
+            identity, store, parent, replicaOptions, catalogLog, cuts, shards, shardOpener, nodes, ids, recovery)
+        {
+            IsNewCopy = isNewCopy,
+        };
     }
 
     /// <summary>

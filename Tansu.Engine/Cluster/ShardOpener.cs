@@ -143,6 +143,7 @@ internal sealed class ShardOpener(
             ListHoldsAsync = (mayBeKnown, token) => Holds!.ListAsync(mayBeKnown, token),
             ProveLogAsync = token => observer.Guard?.ProveAsync(token) ?? Task.CompletedTask,
             ErasePeriod = options.ErasePeriod,
+            CreatedAtMs = identity.CreatedAtMs,
             ErasesActiveSegments = options.EraseLimitsHistory,
             ClaimLease = ClaimLease(options.PassInterval),
             UrgentClaimLease = store.Limits.IsShared ? ClaimLease(TimeSpan.Zero) : TimeSpan.Zero,
@@ -241,7 +242,7 @@ internal sealed class ShardOpener(
     /// Time for which another broker's claim to compact a shard counts. Frequent passes need a short one, or they would
     /// wait long after that broker has died.
     /// </summary>
-    private static TimeSpan ClaimLease(TimeSpan compactionInterval)
+    public static TimeSpan ClaimLease(TimeSpan compactionInterval)
     {
         var (least, most) = (TimeSpan.FromSeconds(5), TimeSpan.FromMinutes(2));
         return compactionInterval < least ? least : compactionInterval > most ? most : compactionInterval;

@@ -99,6 +99,10 @@ public sealed class Compactor
     /// <summary>Runs between the partitions that a pass compacts by key, since all of them may take long.</summary>
     internal Func<Task>? BetweenPartitions { get; set; }
 
+    /// <summary>Whether any partition is compacted by key.</summary>
+    internal bool HasCompactedPartitions =>
+        KeyCompaction.Compacted(_shard.Replica.Current.State, new(_shard.CleanupOf)).Any();
+
     /// <summary>Counts the records of a committed entry. Called for every entry, in order.</summary>
     public void OnCommitted(long entryNumber, IReadOnlyList<ShardEvent> events)
     {
@@ -121,11 +125,8 @@ public sealed class Compactor
     /// <exception cref="StoreRefusedException">
     /// The store refuses for good, or refuses something that the whole shard needs.
     /// </exception>
-    public Task<CompactionCounts> PassAsync(CancellationToken cancellationToken)
-    {
-        ForgetBacklog();
-        return InScopeAsync(PassAsync, cancellationToken);
-    }
+    public Task<CompactionCounts> PassAsync(CancellationToken cancellationToken) =>
+        PassAsync(skipsKeys: false, cancellationToken);
 
     /// <summary>
     /// Runs a pass that only frees memory. If the usual steps do not halve the index, it merges chunks and moves them
@@ -198,6 +199,17 @@ public sealed class Compactor
             _shelves.CollectNowAsync(scope, StraySearch.All, keepsHistory: false);
     }
 
+    /// <summary>Runs one pass, with or without compaction by key.</summary>
+    internal Task<CompactionCounts> PassAsync(bool skipsKeys, CancellationToken cancellationToken)
+    {
+        ForgetBacklog();
+        return InScopeAsync(scope => PassAsync(scope, skipsKeys), cancellationToken);
+    }
+
+    /// <inheritdoc cref="Duties.overdue"/>
+    internal OverdueDuties FindOverdue(DutyCalendar calendar) =>
+        Duties.overdue(calendar, new Cleanups(_shard.CleanupOf), _shard.Replica.NowMs, _shard.Replica.Current.State);
+
     /// <summary>Runs a pass that only frees space on the disk. Fails as a usual pass does.</summary>
     internal Task<CompactionCounts> MakeRoomAsync(DiskRoom disk, CancellationToken cancellationToken) =>
         InScopeAsync(scope => _roomMaker.MakeAsync(scope, disk, isErasing: false), cancellationToken);
@@ -218,7 +230,7 @@ public sealed class Compactor
         var (now, lastEntry) = (_options.TimeProvider.GetUtcNow(), _shard.Replica.Current.EntryNumber);
         _tally.Begin(lastEntry);
         _trimmer.TrimsSince = now;
-        _eraser.ErasedAt = lastEntry == 0 ? now : DateTimeOffset.MinValue;
+        _eraser.Begin(_shard.Replica.Current, now);
     }
 
     private async Task<CompactionCounts> InScopeAsync(
@@ -253,10 +265,11 @@ public sealed class Compactor
         return scope.Counts;
     }
 
-    private async Task PassAsync(CompactionScope scope)
+    private async Task PassAsync(CompactionScope scope, bool skipsKeys)
     {
         // A shard that was added has an empty state until its first use, so the pass would find no work.
         await (scope.Replica.IsRead ? Task.CompletedTask : scope.Replica.CatchUpAsync(_options.StoreTimeout));
+        scope.SkipsKeys = skipsKeys;
         scope.RestLeft = _options.MostRest;
         await scope.Guard.TryWithoutLimitAsync(() => scope.Space.FindRetentionAsync(scope.Token));
         await scope.Guard.TryWithoutLimitAsync(() => CompactAsync(scope));

@@ -59,6 +59,12 @@ public sealed record CompactorOptions
     /// <summary>The time between two erasures of deleted records; null for none.</summary>
     public TimeSpan? ErasePeriod { get; init; }
 
+    /// <summary>
+    /// The cluster's creation, from which all brokers count those periods, in milliseconds since 1970. With null, a
+    /// compactor counts from its own last erasure.
+    /// </summary>
+    public long? CreatedAtMs { get; init; }
+
     /// <summary>Whether those erasures also remove replaced values from active segments.</summary>
     public bool ErasesActiveSegments { get; init; }
 
@@ -119,6 +125,9 @@ public sealed record CompactorOptions
 
     /// <summary>The copies of all shards on <see cref="Disk"/>.</summary>
     internal RecentCopies Copies { get; init; } = new();
+
+    /// <summary>The time for which garbage is kept, in milliseconds.</summary>
+    internal long KeptMs => (long)Math.Max(Grace.TotalMilliseconds, History().TotalMilliseconds);
 
     /// <summary>The most bytes of records in one job of merging.</summary>
     internal long JobBytes => MemoryBytes / 2;

@@ -28,9 +28,11 @@ internal sealed class Housekeeper(
     private const int MaxArchiveRounds = 16;
 
     /// <summary>
-    /// The first pass waits this long, so that a start stays cheap, unless producers write much meanwhile.
+    /// The first pass waits this long, so that a start stays cheap, unless it is overdue or producers write much.
     /// </summary>
     private static readonly TimeSpan StartDelay = TimeSpan.FromMinutes(1);
+
+    private volatile bool _defersKeys;
 
     /// <summary>Completes when a log has failed for good, which ends the broker.</summary>
     public required Task Ended { get; init; }
@@ -38,6 +40,7 @@ internal sealed class Housekeeper(
     /// <summary>Wake the job when so many records have gathered that the next pass should begin soon.</summary>
     public Job Job => field ??= new Job("housekeeping", RunAsync)
     {
+        FollowsCalendar = true,
         FirstPause = new(turn.LeastPause, (StartDelay < turn.Interval ? StartDelay : turn.Interval) - turn.LeastPause),
 
         // Report a lasting failure less and less often, in the end about once for each interval. Producers may be
@@ -48,7 +51,14 @@ internal sealed class Housekeeper(
     };
 
     /// <summary>Runs one pass, after the one under way has ended.</summary>
-    public async Task PassAsync() => (await turn.TakeAsync(DoAllAsync))?.Throw();
+    public async Task PassAsync() => (await turn.TakeAsync(() => DoAllAsync(skipsKeys: false)))?.Throw();
+
+    /// <summary>Brings the first pass forward, because it is overdue.</summary>
+    public void MakeDue()
+    {
+        _defersKeys = shards.All.Any(static shard => shard.Compactor.HasCompactedPartitions);
+        Job.MakeDue();
+    }
 
     /// <summary>Moves the marks of all logs to their ends, as far as the store allows now.</summary>
     public Task MarkLogsAsync() => Task.WhenAll(shards.All
@@ -60,12 +70,20 @@ internal sealed class Housekeeper(
     private async Task<Pause> RunAsync(CancellationToken stopping)
     {
         var begun = options.TimeProvider.GetTimestamp();
+        if (_defersKeys)
+        {
+            // The broker may stop before it has read the compacted topics, so do all else first. The full pass repeats
+            // and reports any step that fails here.
+            _defersKeys = false;
+            await turn.TakeAsync(() => DoAllAsync(skipsKeys: true));
+        }
+
         await PassAsync();
         return new Pause(turn.LeastPause - options.TimeProvider.GetElapsedTime(begun), turn.Interval - turn.LeastPause);
     }
 
     /// <summary>Returns the first failure; null if there was none.</summary>
-    private async Task<ExceptionDispatchInfo?> DoAllAsync()
+    private async Task<ExceptionDispatchInfo?> DoAllAsync(bool skipsKeys)
     {
         List<ExceptionDispatchInfo?> failures =
         [
@@ -80,7 +98,7 @@ internal sealed class Housekeeper(
         foreach (var shard in shards.All)
         {
             shard.GroupRecords.ForgetIfUnread();
-            failures.Add(await TryAsync(() => DoAsync(shard)));
+            failures.Add(await TryAsync(() => DoAsync(shard, skipsKeys)));
         }
 
         failures.Add(await TryAsync(KeepHistoryAsync));
@@ -106,7 +124,7 @@ internal sealed class Housekeeper(
     }
 
     /// <summary>Does the work of a shard if this node leads it. Other shards cost this broker no request.</summary>
-    private async Task DoAsync(ClusterShard shard)
+    private async Task DoAsync(ClusterShard shard, bool skipsKeys)
     {
         if (!nodes.Keeps(shard.Index))
         {
@@ -120,7 +138,7 @@ internal sealed class Housekeeper(
             ?? await TryAsync(() => UnreadOffsets.ExpireAsync(shard, catalog.State, groups, options))
             ?? await TryAsync(() => catalog.SpreadEpochAsync([shard], timeout))
             ?? await TryAsync(() => ArchiveAsync(shard));
-        await CompactAsync(shard);
+        await CompactAsync(shard, skipsKeys);
         await (dataStore?.MoveAsync(shard, turn.Stopping) ?? Task.CompletedTask);
         failure?.Throw();
     }
@@ -137,10 +155,10 @@ internal sealed class Housekeeper(
     /// <summary>
     /// Runs one pass over a shard. Brokers behind one address agree by a claim in the log.
     /// </summary>
-    private async Task CompactAsync(ClusterShard shard)
+    private async Task CompactAsync(ClusterShard shard, bool skipsKeys)
     {
         var begun = options.TimeProvider.GetTimestamp();
-        var done = await shard.Compactor.PassAsync(turn.Stopping);
+        var done = await shard.Compactor.PassAsync(skipsKeys, turn.Stopping);
         if (done.Passes + done.PartitionsCut + done.ObjectsWritten + done.ObjectsDeleted > 0)
         {
             var elapsed = options.TimeProvider.GetElapsedTime(begun);
@@ -152,7 +170,7 @@ internal sealed class Housekeeper(
         }
     }
 
-    /// <summary>Saves checkpoints for quiet logs that were trimmed before the cluster had a history.</summary>
+    /// <summary>Trims quiet logs after a restart, and saves the checkpoints that they lack.</summary>
     private async Task KeepHistoryAsync()
     {
         await catalog.Replica.KeepHistoryAsync(turn.Stopping);

@@ -137,8 +137,18 @@ public sealed partial class StandbyKeeper
                 OnFailure = OnFailure,
                 FirstPause = Pause.Of(_links is null ? default : Period),
             },
-            new Job("standby upkeep", TidyAsync) { FirstPause = Pause.Of(_turn.Interval) },
+            Upkeep,
             new Job("standby watch", WatchAsync) { OnFailure = static (_, _) => Pause.Of(FailurePause) });
+    }
+
+    /// <summary>Brings the first maintenance of the standby forward, because it is overdue.</summary>
+    internal void MakeDue(bool includesAudit)
+    {
+        Upkeep.MakeDue();
+        if (includesAudit)
+        {
+            Audit.Job.MakeDue();
+        }
     }
 
     /// <summary>Copies the last entries of a broker that stops in order. Call it after the jobs have ended.</summary>
@@ -163,6 +173,9 @@ public sealed partial class StandbyKeeper
         await _leaving.Settled();
         await EndSessionAsync();
     }
+
+    private Job Upkeep =>
+        field ??= new("standby upkeep", TidyAsync) { FirstPause = Pause.Of(_turn.Interval), FollowsCalendar = true };
 
     private StorePatience Retrying => new(_options.StoreTimeout / 3, null, _options.TimeProvider);
 

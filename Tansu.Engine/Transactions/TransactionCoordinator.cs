@@ -282,6 +282,9 @@ public sealed class TransactionCoordinator
     /// <inheritdoc cref="TransactionTimer.SkipTimeAsync"/>
     internal Task SkipTimeAsync(TimeSpan time) => _timer.SkipTimeAsync(time);
 
+    /// <inheritdoc cref="TransactionTimer.Backdate"/>
+    internal void Backdate() => _timer.Backdate();
+
     /// <summary>The replica of a shard.</summary>
     internal ShardReplica ReplicaOf(int shard) => _shards[shard];
 

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Domain;
 
 namespace Tansu.Engine.Transactions;
@@ -24,6 +25,9 @@ public sealed record TransactionCoordinatorOptions
 
     /// <summary>The longest time that background commands wait for the store.</summary>
     public TimeSpan StoreTimeout { get; init; } = TimeSpan.FromSeconds(30);
+
+    /// <summary>The store's clock, by which a suspension counts towards timeouts; null if there is none.</summary>
+    public StoreClock? StoreClock { get; init; }
 
     /// <summary>The clock.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;

@@ -16,6 +16,9 @@ internal sealed class TransactionTimer(
     IReadOnlyList<Replica<ShardState, ShardCommand, ShardEvent, ShardReply>> shards,
     TransactionCoordinatorOptions options)
 {
+    /// <summary>The time for a producer to reconnect to a started broker and end an overdue transaction.</summary>
+    private const int StartGraceMs = 6000;
+
     private readonly Lock _lock = new();
     private TransactionWatch _watch = TransactionWatchModule.start();
 
@@ -43,7 +46,7 @@ internal sealed class TransactionTimer(
 
     private static Pause Interval => Pause.Of(TimeSpan.FromMilliseconds(TransactionWatchModule.IntervalMs));
 
-    private TimeSpan Now => options.TimeProvider.GetElapsedTime(0);
+    private TimeSpan Now => (options.StoreClock ?? options.TimeProvider).GetElapsedTime(0);
 
     /// <summary>Searches all shards once, and ends what has to end.</summary>
     public async Task LookAsync(CancellationToken stopping)
@@ -91,6 +94,18 @@ internal sealed class TransactionTimer(
         }
 
         return LookAsync(CancellationToken.None);
+    }
+
+    /// <summary>Counts the time for which transactions were open before this broker started.</summary>
+    public void Backdate()
+    {
+        var wallClockMs = Math.Min(
+            options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(),
+            options.StoreClock?.StoreTime?.ToUnixTimeMilliseconds() ?? long.MaxValue);
+        lock (_lock)
+        {
+            _watch = TransactionWatchModule.backdate(Now, wallClockMs, StartGraceMs, Learn(Now));
+        }
     }
 
     private ShardState[] States() => [.. shards.Select(static shard => shard.Current.State)];

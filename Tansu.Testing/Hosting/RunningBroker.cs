@@ -57,6 +57,7 @@ internal sealed class RunningBroker(BrokerSetup setup, Endpoint relay, SocketLis
         {
             OpenStore = setup.OpenStoreAsync,
             Download = KeyDownload.GetAsync,
+            FollowsCalendar = false,
             Observer = broker,
         });
         broker._running = broker._runtime.RunAsync(broker._stop.Token);

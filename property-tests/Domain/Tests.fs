@@ -13,6 +13,7 @@ let tests =
         Topics.tests
         Nodes.tests
         NodeWatches.tests
+        Calendars.tests
         Acls.tests
         Quotas.tests
         Patterns.tests

@@ -283,7 +283,7 @@ type private Waves() =
         }
 
 let private starting =
-    testCaseTask "a start takes at most four round trips one after another" (fun () ->
+    testCaseTask "a start after a graceful shutdown takes at most four round trips one after another" (fun () ->
         task {
             let place = S3Server.freshPlace ()
 
@@ -292,7 +292,7 @@ let private starting =
                     let! store = S3Server.openWith (S3Server.at place)
                     use! cluster = openCluster store
                     do! flush cluster 10 100
-                    do! cluster.MarkLogsAsync()
+                    do! cluster.StopAsync patience
                 }
 
             let waves = Waves()
@@ -395,29 +395,18 @@ let private writeWeek (mock: S3Mock.S3Mock) =
             do! flush cluster 10 100
 
         do! replica.LastSave
-        do! cluster.StopAsync patience
         return replica.Current.EntryNumber
     }
 
 let private restarting =
-    testCaseTask "a start after a week of writes reads 250 entries after the snapshot in two round trips" (fun () ->
+    testCaseTask "a start after a week of writes and a crash reads only the 250 entries after the snapshot" (fun () ->
         task {
             use mock = new S3Mock.S3Mock(S3Mock.ordinary)
             let! last = writeWeek mock
-            let entries = "GET /test/x/shard-0/entries/"
-
-            // The first sixteen entries are read together with the snapshot.
-            let isLater (line: string) =
-                line.StartsWith entries
-                && int64 (line.Substring entries.Length) > last - 250L + 16L
-
-            let holding = holdUntil isLater $"{entries}{last + 1L:D20}"
-
-            use! store =
-                S3Server.openFrom (mock.Endpoint 0) { S3Server.at "test/x" with wrap = holding }
-
+            use! store = S3Server.openFrom (mock.Endpoint 0) (S3Server.at "test/x")
             use! cluster = openCluster store
             Expect.equal cluster.Shards[0].Replica.Current.EntryNumber last "all entries are read"
+            Expect.isLessThanOrEqual (store.Requests.Snapshot().Get) 275L "GETs"
         })
 
 /// Adds a member to a new group with its first generation. Returns the member id.

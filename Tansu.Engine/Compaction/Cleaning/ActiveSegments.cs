@@ -11,6 +11,9 @@ namespace Tansu.Engine.Compaction;
 /// </summary>
 internal sealed class ActiveSegments
 {
+    /// <summary>A shorter chunk costs no more to read than its first header.</summary>
+    private const int MinPeekedBytes = 16 * 1024;
+
     private readonly Dictionary<TopicPartition, ActiveSegment> _known = [];
 
     /// <inheritdoc cref="PartitionNotes.ForgetRemoved"/>
@@ -65,6 +68,17 @@ internal sealed class ActiveSegments
             {
                 segment = SegmentRolls.append(run, segment);
                 continue;
+            }
+
+            if (segment.Bytes == 0 && chunk.Length >= MinPeekedBytes)
+            {
+                // A corrupt header removes nothing, since compaction verifies the chunk first.
+                var firstMs = await FirstChunkExpiry.FirstTimestampAsync(scope.Reader, chunk);
+                if (SegmentRolls.tryBegin(firstMs, run, segment).TryGet(out var begun))
+                {
+                    segment = begun;
+                    continue;
+                }
             }
 
             using var memory = new ScratchMemory(scope.Memory);

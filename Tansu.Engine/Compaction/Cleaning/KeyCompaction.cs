@@ -147,10 +147,11 @@ internal sealed class KeyCompaction(Pace pace)
         }
     }
 
+    /// <summary>The partitions of compacted topics.</summary>
+    public static IEnumerable<TopicPartition> Compacted(ShardState state, Cleanups cleanup) => state.Partitions
+        .Select(static item => item.Key)
+        .Where(key => cleanup.Invoke(key.TopicId).TryGet(out var rules) && rules.Compacts);
+
     private static TopicPartition[] Compacted(CompactionScope scope, Cleanups cleanup) =>
-    [
-        .. scope.State.Partitions
-            .Select(static item => item.Key)
-            .Where(key => cleanup.Invoke(key.TopicId).TryGet(out var rules) && rules.Compacts),
-    ];
+        scope.SkipsKeys ? [] : [.. Compacted(scope.State, cleanup)];
 }

@@ -74,6 +74,8 @@ internal sealed class PartitionCleaner(CompactionScope scope, Cleanups planned)
         Invariant.Require(endOffset <= cleaning.EndOffset, "compaction stops before records that are not cleanable");
 
         // New records in the active segment remove nothing unless they are tombstones.
+        var hasIndexedAll = rule.FirstDirtyOffset <= cleaning.Planned.LogStartOffset;
+        known = hasIndexedAll ? new(0, NextHorizonMs: long.MaxValue, EndsWithTombstone: false) : known;
         if (rule.FirstDirtyOffset >= activeOffset
             && _keys.Value.Count == 0
             && known.NextHorizonMs > rule.NowMs

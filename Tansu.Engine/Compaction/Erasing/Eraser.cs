@@ -1,10 +1,11 @@
 using Tansu.Domain;
+using Tansu.Log;
 
 namespace Tansu.Engine.Compaction;
 
 /// <summary>
 /// Removes the bytes of deleted records from objects and entries that live records still need. Nothing about erasure is
-/// stored, so a broker that takes over a shard begins with one.
+/// stored, so a starting broker dates the last one by the garbage collection that followed it (decision 0089).
 /// </summary>
 internal sealed class Eraser(
     CommitTally tally,
@@ -23,21 +24,47 @@ internal sealed class Eraser(
     /// <summary>While erasure lacks disk space: the start of that, and the portion that is worth a retry.</summary>
     private (DateTimeOffset Since, long WantedBytes)? _shortage;
 
+    /// <summary>The start of the last complete erasure; null if that was another broker's.</summary>
+    private DateTimeOffset? _erasedAt;
+
+    /// <summary>The limit of garbage collection and the last entry's time, as this broker first read them.</summary>
+    private (long CollectedBeforeMs, long TimeMs) _found;
+
+    /// <summary>Whether an erasure has written entries since the log last got an erasure's date.</summary>
+    private bool _isUndated;
+
     /// <summary>Whether a lack of disk space endangers the deadline. For any thread.</summary>
     public bool WaitsForSpace { get; private set; }
 
-    /// <summary>The start of the last complete erasure.</summary>
-    public DateTimeOffset ErasedAt { get; set; }
+    /// <summary>Begins with the state that the replica has read first.</summary>
+    public void Begin(Published<ShardState> found, DateTimeOffset now)
+    {
+        _erasedAt = found.EntryNumber == 0 ? now : null;
+        _found = (found.State.ObjectsCollectedBeforeMs, found.TimeMs);
+    }
 
-    /// <summary>Erases if the period has passed, and reports an erasure that stays incomplete.</summary>
+    /// <summary>Erases once in each period, and reports an erasure that stays incomplete.</summary>
     public async Task EraseIfDueAsync(CompactionScope scope)
     {
         var now = scope.Now;
         if (scope.Options.ErasePeriod is not { } period
-            || now - ErasedAt < period
-            || (now - _triedAt < period / 8 && !HasGainedSpace(scope))
-            || scope.Claim.IsLost)
+            || !IsDue(scope.Options, period, now)
+            || (now - _triedAt < period / 8 && !HasGainedSpace(scope)))
         {
+            return;
+        }
+
+        if (scope.Claim.IsLost || scope.SkipsKeys)
+        {
+            // A collection within this period would tell the next broker that its erasure has run.
+            scope.CollectsAsOfMs = scope.Options.CreatedAtMs is { } originMs
+                ? Duties.periodStartMs(originMs, period, now.ToUnixTimeMilliseconds()) - 1
+                : long.MaxValue;
+            if (!scope.Claim.IsLost)
+            {
+                await EraseAsync(scope, isRequested: false);
+            }
+
             return;
         }
 
@@ -45,7 +72,13 @@ internal sealed class Eraser(
         var postponed = scope.Space.Postponed;
         var since = _shortage?.Since ?? now;
         _shortage = null;
-        if (await EraseAsync(scope, isRequested: false) || scope.Claim.IsLost)
+        if (await EraseAsync(scope, isRequested: false))
+        {
+            await DateAsync(scope);
+            return;
+        }
+
+        if (scope.Claim.IsLost)
         {
             return;
         }
@@ -81,12 +114,14 @@ internal sealed class Eraser(
         var deletions = tally.Deletions;
         if (deletions != _erasedDeletions)
         {
+            _isUndated = true;
             isComplete &= await scope.Claim.TakeAsync() && await EraseDeletedAsync(scope);
         }
 
         if (isComplete)
         {
-            (ErasedAt, _erasedDeletions) = (begun, deletions);
+            _erasedAt = scope.SkipsKeys ? _erasedAt : begun;
+            _erasedDeletions = deletions;
             _shortage = null;
             WaitsForSpace = false;
         }
@@ -100,6 +135,31 @@ internal sealed class Eraser(
     /// </summary>
     private static Task<ShardReply> AwaitCommitsAsync(CompactionScope scope) =>
         scope.SubmitAsync(ShardCommand.NewDeleteRecords([]));
+
+    private bool IsDue(CompactorOptions options, TimeSpan period, DateTimeOffset now)
+    {
+        if (options.CreatedAtMs is not { } originMs)
+        {
+            return _erasedAt is null || now - _erasedAt >= period;
+        }
+
+        var erasedMs = _erasedAt?.ToUnixTimeMilliseconds()
+            ?? Duties.lastErasureMs(originMs, options.KeptMs, _found.CollectedBeforeMs, _found.TimeMs);
+        return erasedMs < Duties.periodStartMs(originMs, period, now.ToUnixTimeMilliseconds());
+    }
+
+    /// <summary>Commits a collection even without garbage, if that saves the next broker reading records.</summary>
+    private async Task DateAsync(CompactionScope scope)
+    {
+        if (_isUndated
+            && scope.Options.CreatedAtMs is not null
+            && KeyCompaction.Compacted(scope.State, scope.Cleanups()).Any())
+        {
+            await new GarbageCollector(scope, scope.Options, new(scope)).ForbidAsync(namedMs: 0);
+        }
+
+        _isUndated = false;
+    }
 
     private bool HasGainedSpace(CompactionScope scope) =>
         _shortage is { } shortage && scope.Space.MeasurePortion() >= shortage.WantedBytes;

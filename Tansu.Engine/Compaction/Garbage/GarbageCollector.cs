@@ -38,8 +38,6 @@ internal sealed class GarbageCollector(CompactionScope scope, CompactorOptions o
 
     private string LogName => scope.Reader.LogName;
 
-    private long KeptMs => (long)Math.Max(options.Grace.TotalMilliseconds, options.History().TotalMilliseconds);
-
     /// <summary>A listing looks at about this many older objects.</summary>
     private int SampledObjects => 4 * options.Shelving.PartRows;
 
@@ -48,8 +46,8 @@ internal sealed class GarbageCollector(CompactionScope scope, CompactorOptions o
     /// </summary>
     public async Task CollectAsync(StraySearch search)
     {
-        var keptMs = KeptMs;
-        var beforeMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds() - keptMs;
+        var keptMs = options.KeptMs;
+        var beforeMs = Math.Min(scope.NowMs, scope.CollectsAsOfMs) - keptMs;
         var garbage = scope.State.Garbage
             .Where(item => item.Value < beforeMs && IsOld(item.Key, beforeMs))
             .Select(static item => item.Key)
@@ -90,14 +88,15 @@ internal sealed class GarbageCollector(CompactionScope scope, CompactorOptions o
     /// <summary>Forbids new references to old objects, if that covers one with this time in its name.</summary>
     public Task ForbidAsync(long namedMs)
     {
-        var keptMs = KeptMs;
+        var keptMs = options.KeptMs;
         var beforeMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds() - keptMs;
         return namedMs < beforeMs ? TryForbidAsync(beforeMs, keptMs) : Task.CompletedTask;
     }
 
     /// <summary>Writes the entry that forbids new references, unless the history has become longer meanwhile.</summary>
     private async Task<bool> TryForbidAsync(long beforeMs, long keptMs) =>
-        await scope.DestroyAsync(() => KeptMs > keptMs ? null : ShardCommand.NewCollectObjects(beforeMs)) is not null;
+        await scope.DestroyAsync(
+            () => options.KeptMs > keptMs ? null : ShardCommand.NewCollectObjects(beforeMs)) is not null;
 
     /// <summary>Deletes the objects that one state, after the collection, shows to be garbage or strays.</summary>
     private async Task DeleteAsync(List<string> garbage, List<string> strays, long beforeMs)

@@ -103,6 +103,12 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>The time for which this pass may still rest between its jobs.</summary>
     public TimeSpan RestLeft { get; set; }
 
+    /// <summary>Whether this pass leaves out compaction by key.</summary>
+    public bool SkipsKeys { get; set; }
+
+    /// <summary>The latest time by which this pass collects garbage, in milliseconds since 1970.</summary>
+    public long CollectsAsOfMs { get; set; } = long.MaxValue;
+
     /// <summary>The sum of the times that the jobs of this pass took.</summary>
     public TimeSpan Worked { get; set; }
 

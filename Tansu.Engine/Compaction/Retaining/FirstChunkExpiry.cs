@@ -164,7 +164,7 @@ internal sealed class FirstChunkExpiry
     /// <summary>
     /// Reads only the header of a chunk's first batch. No CRC checks it, so it must not decide a deletion.
     /// </summary>
-    private static async Task<long> FirstTimestampAsync(RecordsReader reader, Chunk chunk)
+    public static async Task<long> FirstTimestampAsync(RecordsReader reader, Chunk chunk)
     {
         if (chunk.BaseOffset == chunk.LastOffset)
         {

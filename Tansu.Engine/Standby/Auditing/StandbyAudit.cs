@@ -56,7 +56,8 @@ internal sealed class StandbyAudit(
     /// <summary>The time from the start to the first inventory.</summary>
     public required TimeSpan FirstPause { get; init; }
 
-    public Job Job => field ??= new("standby audit", RunAsync) { FirstPause = Pause.AtMost(FirstPause) };
+    public Job Job =>
+        field ??= new("standby audit", RunAsync) { FirstPause = Pause.AtMost(FirstPause), FollowsCalendar = true };
 
     /// <summary>Starts an audit if a failed round may have met damage.</summary>
     public void OnRoundFailed(Exception failure)

@@ -143,11 +143,11 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
     /// <summary>Writes the entries after which a quiet standby saves the snapshots that trimming needs.</summary>
     public Task ReleaseEntriesAsync(CancellationToken token) => DetachOnFailureAsync(async () =>
     {
-        foreach (var shard in Shards.Cast<ILogFollower>())
+        foreach (var log in All)
         {
-            for (var saved = 0; saved < MostSnapshots && await shard.Upkeep!.WantsEntryAsync(); saved++)
+            for (var saved = 0; saved < MostSnapshots && await log.Upkeep!.WantsEntryAsync(); saved++)
             {
-                await CommitAsync(scope.Cut.CutMs, shard, token);
+                await CommitAsync(scope.Cut.CutMs, log, token);
             }
         }
     });

@@ -17,7 +17,7 @@ internal interface ILogUpkeep
     /// </summary>
     Task SealAsync(bool isUrgent, CancellationToken cancellationToken);
 
-    /// <summary>Whether only a snapshot keeps the marked payloads. The next entry then saves one.</summary>
+    /// <summary>Whether a trim waits only for a snapshot. The next entry then saves one.</summary>
     Task<bool> WantsEntryAsync();
 
     /// <summary>Trims, and moves the log's mark. Returns whether the marked payloads are gone.</summary>
@@ -82,7 +82,13 @@ internal sealed class LogUpkeep<TState, TEvent> : ILogUpkeep
     public async Task<bool> WantsEntryAsync()
     {
         await _snapshots.LastSave;
-        var isWanted = _snapshots.TrimBelow < _eraseBelow && _oldestEntry(_log.Latest.State) >= _eraseBelow;
+        var oldest = _oldestEntry(_log.Latest.State);
+
+        // A broker that runs only briefly reaches no regular snapshot, and may stop before its records are merged.
+        var isFirstTrimDue = _snapshots.TrimBelow == 1
+            && oldest > 1
+            && (_eraseBelow > 0 || _log.End.Entry > StoreLimits.DefaultSnapshotEveryEntries);
+        var isWanted = isFirstTrimDue || (_snapshots.TrimBelow < _eraseBelow && oldest >= _eraseBelow);
         if (isWanted)
         {
             _snapshots.Want();

@@ -97,6 +97,17 @@ let private lostEnds = [
             Expect.equal offset (Ok 46L) "the end after the repair"
         })
 
+    onFilled "s3: after a graceful shutdown, a lost last entry costs only its records" s3 (fun place _ ->
+        task {
+            let! _ = endOffset place
+            let! whole = place.Read()
+            do! place.Write(whole.Remove(whole.Keys |> Seq.filter _.StartsWith("shard-0/entries/") |> Seq.max))
+            let! fetched = withBroker place (fun _ cluster -> fetchAll cluster)
+            Expect.equal (Result.map (offsetsThatAre Named) fetched) (Ok [ 46L ]) "the offsets with errors"
+            let! findings = check place
+            Expect.exists findings _.Lost.HasValue "the check reports them"
+        })
+
     onFilled "s3: a log without its last entry is refused" s3 (fun place whole ->
         task {
             do! place.Write(whole.Remove(whole.Keys |> Seq.filter _.StartsWith("shard-0/entries/") |> Seq.max))

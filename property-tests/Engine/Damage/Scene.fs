@@ -37,8 +37,7 @@ let private batchAt (offset: int64) =
 
 let allOffsets = [ 0L .. 2L .. 2L * int64 batchCount - 2L ]
 
-/// Runs a broker without a cache, and stops it in order. Returns the message if the broker refuses the store.
-let withBroker (place: Place) (body: IStore -> Cluster -> Task<'result>) =
+let private runBroker savesSnapshots (place: Place) (body: IStore -> Cluster -> Task<'result>) =
     task {
         let options =
             ClusterOptions(
@@ -57,11 +56,19 @@ let withBroker (place: Place) (body: IStore -> Cluster -> Task<'result>) =
             use! cluster = Cluster.OpenAsync(store, options, none)
             isOpen <- true
             let! result = body store cluster
-            do! cluster.StopAsync patience
+
+            if savesSnapshots || store.Limits.SnapshotMinEntryBytes = 0 then
+                do! cluster.StopAsync patience
+            else
+                do! cluster.MarkLogsAsync()
+
             return Ok result
         with :? StoreRefusedException as refused when not isOpen ->
             return Error refused.Message
     }
+
+/// Runs a broker without a cache, and stops it in order. Returns the message if the broker refuses the store.
+let withBroker place (body: IStore -> Cluster -> Task<'result>) = runBroker true place body
 
 let append (cluster: Cluster) offset =
     let bytes = batchAt offset
@@ -81,7 +88,8 @@ let fill (place: Place) =
             PageChunks = 2
     }
 
-    withBroker place (fun store cluster ->
+    // The next start must need the last entries.
+    runBroker false place (fun store cluster ->
         task {
             let orders = {
                 Name = "orders"
