@@ -3,6 +3,7 @@ using Tansu.Benchmarks;
 var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringComparer.Ordinal)
 {
     ["backfill"] = BackfillBenchmark.RunAsync,
+    ["bill"] = BillBenchmark.RunAsync,
     ["lake-upserts"] = LakeUpsertsBenchmark.RunAsync,
     ["limits"] = LimitsBenchmark.RunAsync,
     ["load"] = LoadBenchmark.RunAsync,
@@ -12,6 +13,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["slow-links"] = SlowLinksBenchmark.RunAsync,
     ["standby"] = StandbyBenchmark.RunAsync,
     ["sweep"] = SweepBenchmark.RunAsync,
+    ["wake"] = WakeBenchmark.RunAsync,
 };
 
 if (args.Length > 0 && benchmarks.TryGetValue(args[0], out var benchmark))

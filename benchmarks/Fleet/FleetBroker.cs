@@ -65,7 +65,8 @@ internal sealed class FleetBroker : IDisposable
     /// <summary>The log, once the broker has exited.</summary>
     public Task<string> Log => _process.Output;
 
-    public Task CreateTopicAsync(int partitions) => _process.CreateTopicAsync(partitions);
+    public Task CreateTopicAsync(int partitions, string name = RecordFrames.TopicName) =>
+        _process.CreateTopicAsync(partitions, name: name);
 
     public async Task UntilReadyAsync()
     {

@@ -1,6 +1,8 @@
 using System.Globalization;
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Authentication;
 using System.Text;
 using System.Text.RegularExpressions;
 using System.Web;
@@ -30,6 +32,8 @@ internal sealed partial class TimedS3 : IDisposable
     private readonly Lock _gate = new();
     private long _version;
     private long _writtenBytes;
+    private int _connections;
+    private int _requests;
     private S3Counts _counts;
     private double _dollars;
 
@@ -57,6 +61,12 @@ internal sealed partial class TimedS3 : IDisposable
 
     /// <summary>A directory for the bytes of large objects, which goes with the server; null to use memory.</summary>
     public DirectoryInfo? Folder { get; set; }
+
+    /// <summary>The certificate for HTTPS; null for plain HTTP.</summary>
+    public SslStreamCertificateContext? Certificate { get; init; }
+
+    /// <summary>The connections and the requests of all kinds so far.</summary>
+    public (int Connections, int Requests) Traffic => (Volatile.Read(ref _connections), Volatile.Read(ref _requests));
 
     /// <summary>The bytes of all PUTs so far.</summary>
     public long WrittenBytes => Interlocked.Read(ref _writtenBytes);
@@ -125,13 +135,22 @@ internal sealed partial class TimedS3 : IDisposable
     private async Task ServeAsync(Socket socket)
     {
         socket.NoDelay = true;
-        await using var stream = new NetworkStream(socket, ownsSocket: true);
+        Interlocked.Increment(ref _connections);
+        await using var plain = new NetworkStream(socket, ownsSocket: true);
+        await using Stream stream = Certificate is null ? plain : new SslStream(plain);
         var buffer = new byte[16 * 1024];
         try
         {
+            if (stream is SslStream secure)
+            {
+                var tls = new SslServerAuthenticationOptions { ServerCertificateContext = Certificate };
+                await secure.AuthenticateAsServerAsync(tls);
+            }
+
             while (true)
             {
                 var request = await ReadAsync(stream, buffer);
+                Interlocked.Increment(ref _requests);
                 var normal = Math.Sqrt(-2 * Math.Log(1 - Random.Shared.NextDouble())) * Math.Cos(Math.Tau * Random.Shared.NextDouble());
                 var halfMs = (request.Method is "GET" or "HEAD" ? PutMs / 4 : PutMs / 2) * Math.Exp(Spread * normal);
                 halfMs += HasTail && Random.Shared.NextDouble() < TailShare ? Random.Shared.NextDouble() * TailMs / 2 : 0;
@@ -148,13 +167,13 @@ internal sealed partial class TimedS3 : IDisposable
                 await stream.WriteAsync(body);
             }
         }
-        catch (IOException)
+        catch (Exception closed) when (closed is IOException or AuthenticationException)
         {
             // The broker has closed its connection.
         }
     }
 
-    private static async Task<Request> ReadAsync(NetworkStream stream, byte[] buffer)
+    private static async Task<Request> ReadAsync(Stream stream, byte[] buffer)
     {
         int end, filled = 0;
         while ((end = buffer.AsSpan(0, filled).IndexOf("\r\n\r\n"u8)) < 0)

@@ -161,11 +161,12 @@ internal sealed partial class OtherProcess : IDisposable
         return new OtherProcess(process, port, 0) { Output = process.StandardOutput.ReadToEndAsync() };
     }
 
-    /// <summary>Creates the topic that benchmarks write to, <see cref="RecordFrames.TopicName"/>.</summary>
-    public async Task CreateTopicAsync(int partitions, Dictionary<string, string>? configs = null)
+    /// <summary>Creates a topic, by default the one that benchmarks write to.</summary>
+    public async Task CreateTopicAsync(
+        int partitions, Dictionary<string, string>? configs = null, string name = RecordFrames.TopicName)
     {
         using var admin = new AdminClientBuilder(new AdminClientConfig { BootstrapServers = $"127.0.0.1:{Port}" }).Build();
-        await admin.CreateTopicsAsync([new TopicSpecification { Name = RecordFrames.TopicName, NumPartitions = partitions, ReplicationFactor = 1, Configs = configs }]);
+        await admin.CreateTopicsAsync([new TopicSpecification { Name = name, NumPartitions = partitions, ReplicationFactor = 1, Configs = configs }]);
     }
 
     /// <summary>Returns a page of the broker's metrics port.</summary>
