@@ -18,6 +18,7 @@ let commands () =
         Simulation.Workers.command, Simulation.Workers.serve
         Simulation.ClientRuns.HealthyHour.command, Simulation.ClientRuns.HealthyHour.record
         Simulation.ScaleToZero.command, Simulation.ScaleToZero.check
+        Simulation.ScaleToZero.yearCommand, Simulation.ScaleToZero.checkYear
         Simulation.FullQueues.command, Simulation.FullQueues.check
         Simulation.Handovers.command, Simulation.Handovers.check
     ]

@@ -96,6 +96,9 @@ type Bucket(url: string, scheduler: Scheduler, count: string -> unit) =
     /// Runs for every object that is about to be deleted.
     member val OnDeleted: string -> unit = ignore with get, set
 
+    /// The number of listed pages, which cost as much as writes.
+    member val Listings = 0 with get, set
+
     member _.Find(key: string) =
         match objects.TryGetValue key with
         | true, found -> Some found
@@ -372,6 +375,7 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
             this.Send(keys[0], true, token, effect)
 
         member this.ListAsync(prefix, startAfter, pageKeys, continuation, token) =
+            bucket.Listings <- bucket.Listings + 1
             let after = if isNull continuation then startAfter else continuation
 
             let effect _ =

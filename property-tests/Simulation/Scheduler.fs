@@ -61,6 +61,10 @@ and [<Sealed; AllowNullLiteral>] Process internal (scheduler: Scheduler, name: s
     /// Ticks by which the wall clock is behind after a freeze, and the time at which it is set.
     member val internal WallLag = struct (0L, 0L) with get, set
 
+    /// Sets the wall clock ahead until this time.
+    member this.LeadWallClock(lead: TimeSpan, until: TimeSpan) =
+        this.WallLag <- struct (-lead.Ticks, until.Ticks)
+
     member internal this.WallLagTicks: int64 =
         let struct (lagTicks, untilTicks) = this.WallLag
 

@@ -210,16 +210,13 @@ let private scenarios: (string * (SleepingCluster -> Task<unit>)) list = [
     "an isolated broker beside an abandoned rack", isolation
 ]
 
-/// A run takes over its process, so the test starts this command. Its arguments are a seed, and the names of the
-/// scenarios whose requests it prints.
-let command = "scale-to-zero"
-
-let check (arguments: string list) =
+/// Runs scenarios. The arguments are a seed, and the names of the scenarios whose requests are printed.
+let private checkAll (scenarios: (string * (SleepingCluster -> Task<unit>)) list) (arguments: string list) =
     let seed = int arguments.Head
 
     let failures = [
         for name, scenario in scenarios do
-            let scheduler = Scheduler(Random seed, 2_000_000)
+            let scheduler = Scheduler(Random seed, 20_000_000)
             let findings = Findings((fun () -> scheduler.Now), List.contains name arguments)
 
             let live main =
@@ -234,9 +231,24 @@ let check (arguments: string list) =
     failures |> List.iter Console.Out.WriteLine
     min 1 failures.Length
 
+/// A run takes over its process, so the test starts this command.
+let command = "scale-to-zero"
+
+let check arguments =
+    checkAll (scenarios @ Waking.scenarios) arguments
+
+let yearCommand = "sleeping-year"
+
+let checkYear arguments =
+    checkAll SleepingYear.scenarios arguments
+
 let tests =
     testList "simulation" [
         testCase "brokers that scale to zero check their regions, wake quickly and fail over" (fun () ->
             Machine.expectSuccess [ "dotnet"; Machine.runner; command; string (int Check.seed) ]
             |> ignore)
+        testCase "a year of short wakes keeps all deadlines, and nothing grows" (fun () ->
+            Machine.expectSuccess [ "dotnet"; Machine.runner; yearCommand; string (int Check.seed) ]
+            |> ignore)
+        |> Tier.all
     ]

@@ -20,6 +20,7 @@ type internal SleepingCluster(scheduler: Scheduler, findings: Findings, main: Pr
     member _.Main = main
     member val Tcp = Tcp scheduler
     member val Bucket = Bucket("s3://cluster", scheduler, ignore)
+    member val Standby: Bucket option = None with get, set
     member val Wires = Wires(scheduler, findings, LinkFaults.none)
     member val Ports = Dictionary<string, LinkPort>()
     member val BrokerCount = 0 with get, set
@@ -34,6 +35,15 @@ type internal SleepingCluster(scheduler: Scheduler, findings: Findings, main: Pr
 
     /// The keys of all requests.
     member val Requests = List<string>()
+
+    /// Runs for the key of each request, and may replace its faults.
+    member val OnRequest: string -> Faults option = (fun _ -> None) with get, set
+
+    /// The number of PUT requests.
+    member val Writes = 0 with get, set
+
+    /// The bytes of objects that reads have returned, and that writes have sent.
+    member val TransferredBytes = 0L with get, set
 
     member _.Sleep(seconds: float) =
         Task.Delay(TimeSpan.FromSeconds seconds, main.Time)
@@ -56,25 +66,45 @@ type internal SleepingBroker(cluster: SleepingCluster, region: string) =
         let flags =
             BrokerOptions.Defaults.With(BrokerFlags.StorageEngine, cluster.Bucket.Url)
 
+        let flags =
+            match cluster.Standby with
+            | Some standby -> flags.With(BrokerFlags.StandbyStore, standby.Url)
+            | None -> flags
+
         BrokerStack(cluster.Tcp, owner, name, flags, 128L <<< 20, note, findings.Violation)
 
     let faultsFor (key: string) =
         note key
         cluster.Requests.Add key
-        defaultArg ownFaults cluster.Faults
+        defaultArg (cluster.OnRequest key) (defaultArg ownFaults cluster.Faults)
 
     let put (key: string) send =
         if cluster.IsUnsafe && Regex.IsMatch(key, @"^verify-\w+-\d+/") then
             cluster.Bucket.Delete key
 
+        cluster.Writes <- cluster.Writes + 1
         send ()
 
-    let openStore _ options token : Task<IStore> =
-        task {
-            let line = { Line.Of(owner, (fun () -> Faults.none)) with FaultsFor = faultsFor; Put = put }
+    let transfer (bytes: int) =
+        cluster.TransferredBytes <- cluster.TransferredBytes + int64 bytes
+        TimeSpan.Zero
 
-            let! store =
-                S3Store.OpenAsync(BucketPlace(cluster.Bucket, line), options, null, token)
+    let openStore (url: string) options token : Task<IStore> =
+        task {
+            let line = {
+                Line.Of(owner, (fun () -> Faults.none)) with
+                    FaultsFor = faultsFor
+                    Put = put
+                    TransferTime = transfer
+            }
+
+            let bucket =
+                if url = cluster.Bucket.Url then
+                    cluster.Bucket
+                else
+                    cluster.Standby.Value
+
+            let! store = S3Store.OpenAsync(BucketPlace(bucket, line), options, null, token)
 
             return store :> IStore
         }
@@ -127,6 +157,18 @@ type internal SleepingBroker(cluster: SleepingCluster, region: string) =
 
     member _.Suspend() =
         scheduler.Pause(owner, TimeSpan.FromDays 9.0, true)
+
+    /// Suspends the timers and the wall clock too. The wall clock is corrected ten seconds after the resume.
+    member this.Freeze() =
+        owner.Freezes <- true
+        this.Suspend()
+
+    /// Sets the wall clock ahead for a while.
+    member _.MisleadClock(lead: TimeSpan, duration: TimeSpan) =
+        owner.LeadWallClock(lead, scheduler.Now + duration)
+
+    member _.Connect() =
+        WireClient(cluster.Tcp, cluster.Main, name)
 
     member _.Resume() = scheduler.Resume owner
 

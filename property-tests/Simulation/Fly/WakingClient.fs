@@ -1,0 +1,110 @@
+namespace Tansu.PropertyTests.Simulation
+
+open System
+open System.Text
+open System.Threading.Tasks
+open Expecto
+open Tansu.Codec
+open Tansu.Codec.Messages
+open Tansu.Codec.Records
+
+/// A connection to a `SleepingBroker`, all of whose requests must succeed. Topics have one partition.
+type internal WakingClient(cluster: SleepingCluster, broker: SleepingBroker) =
+    let timeout = TimeSpan.FromSeconds 30.0
+    let wire = broker.Connect()
+
+    let bytesOf (text: string) : Nullable<ReadOnlyMemory<byte>> =
+        if isNull text then
+            Nullable()
+        else
+            Nullable(ReadOnlyMemory(Encoding.UTF8.GetBytes text))
+
+    let succeeds (response: IHasErrors) =
+        Expect.equal (Requests.errorOf response) ErrorCode.None (response.GetType().Name)
+
+    let batchOf (builder: RecordBatchBuilder) key value =
+        let nowMs = cluster.Main.Time.GetUtcNow().ToUnixTimeMilliseconds()
+        builder.Append(nowMs, bytesOf key, bytesOf value, ReadOnlySpan.Empty)
+        builder.Build()
+
+    let produce transactionalId topic batch : Task =
+        task {
+            let! response =
+                wire.Send<_, ProduceResponse>(timeout, 9, Requests.produce transactionalId timeout topic 0 batch)
+
+            succeeds response
+        }
+
+    let offsetAt isCommitted topic timestamp =
+        task {
+            let! response =
+                wire.Send<_, ListOffsetsResponse>(timeout, 6, Requests.listOffsets isCommitted topic 0 timestamp)
+
+            succeeds response
+            return response.Topics[0].Partitions[0].Offset
+        }
+
+    member _.Close() = wire.Close()
+
+    member _.Create(topic: string, configs: (string * string) list) : Task =
+        task {
+            let! response =
+                wire.Send<_, CreateTopicsResponse>(timeout, 7, AdminRequests.createTopic timeout topic 1 (Map configs))
+
+            succeeds response
+        }
+
+    member _.Delete(topic: string) : Task =
+        task {
+            let request = DeleteTopicsRequest(TopicNames = [| topic |], TimeoutMs = 30_000)
+            let! response = wire.Send<_, DeleteTopicsResponse>(timeout, 5, request)
+            succeeds response
+        }
+
+    /// Sends a record. A null value is a tombstone.
+    member _.Write(topic: string, key: string, value: string) =
+        produce null topic (batchOf (RecordBatchBuilder()) key value)
+
+    /// Leaves a transaction with one record open. Its timeout is ten minutes.
+    member _.Abandon(topic: string, id: string) : Task =
+        task {
+            let request = Requests.initProducerId id (TimeSpan.FromMinutes 10.0) (-1L, -1s)
+            let! given = wire.Send<_, InitProducerIdResponse>(timeout, 4, request)
+            let request = Requests.addPartitions id (given.ProducerId, 0s) [ topic, 0 ]
+            let! _ = wire.Send<_, AddPartitionsToTxnResponse>(timeout, 3, request)
+
+            let builder =
+                RecordBatchBuilder(
+                    ProducerId = given.ProducerId,
+                    ProducerEpoch = 0s,
+                    BaseSequence = 0,
+                    IsTransactional = true
+                )
+
+            do! produce id topic (batchOf builder id id)
+        }
+
+    member _.Commit(group: string, topic: string) : Task =
+        task {
+            let offsets = [| OffsetCommitRequest.OffsetCommitRequestPartition(CommittedOffset = 1L) |]
+
+            let topics = [|
+                OffsetCommitRequest.OffsetCommitRequestTopic(Name = topic, Partitions = offsets)
+            |]
+
+            let! response =
+                wire.Send<_, OffsetCommitResponse>(timeout, 8, OffsetCommitRequest(GroupId = group, Topics = topics))
+
+            succeeds response
+        }
+
+    member _.HasOffset(group: string, topic: string) =
+        task {
+            let! response =
+                wire.Send<_, OffsetFetchResponse>(timeout, 7, Requests.stableOffset group topic 0)
+
+            return response.Topics[0].Partitions[0].CommittedOffset >= 0L
+        }
+
+    member _.LogStartOffset(topic: string) = offsetAt false topic -2L
+    member _.LastStableOffset(topic: string) = offsetAt true topic -1L
