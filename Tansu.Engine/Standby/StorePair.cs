@@ -189,9 +189,9 @@ public sealed record StorePair(StorePlace Own, StorePlace Other)
         {
             await StoreLocator.RequireRecordedAsync(first, second, cancellationToken);
         }
-        else if (step == StoreStep.UseSecond)
+        else if (step == StoreStep.UseSecond && secondLook.Sight is StoreSight.Seen current)
         {
-            await StoreLocator.RequireVacancyAsync(first, second, cancellationToken);
+            await StoreLocator.RequireVacancyAsync(first, second, current.facts, cancellationToken);
         }
 
         var chosen = (step == StoreStep.UseFirst ? firstLook : secondLook).Sight as StoreSight.Seen;

@@ -89,7 +89,8 @@ internal sealed class FollowGate(FollowScope scope)
         // A descendant of a clone has a new id, but the standby still belongs to the open store that it follows.
         if (Target.Catalog.Note is { Role: StoreRole.Following } last
             && last.OtherId != Source.Identity.StoreId
-            && await StoreLocator.HasRoleAsync(place.Beside(last.OtherUrl), last.OtherId, StoreRole.Open, token))
+            && await StoreLocator.TryReadAsync(place.Beside(last.OtherUrl), last.OtherId, token)
+                is { CatalogRole: StoreRole.Open })
         {
             _recordedUrl = "";
             return Whereabouts.Copied;

@@ -89,12 +89,15 @@ internal static class StoreLocator
 
     /// <summary>Checks that an empty store does not displace the working standby of an open store.</summary>
     /// <exception cref="StoreRefusedException">The open store has another standby.</exception>
-    public static async Task RequireVacancyAsync(StorePlace empty, StorePlace open, CancellationToken token)
+    public static async Task RequireVacancyAsync(
+        StorePlace empty, StorePlace open, StoreFacts facts, CancellationToken token)
     {
         await using var store = await open.OpenToReadAsync(token);
         if (await PairLocations.ReadAsync(store, token) is { } known
             && !IsAt(empty, known.PartnerUrl)
-            && await HasRoleAsync(open.Beside(known.PartnerUrl), known.PartnerId, StoreRole.Following, token))
+            && await TryReadAsync(open.Beside(known.PartnerUrl), known.PartnerId, token) is { } partner
+            && partner.CatalogRole == StoreRole.Following
+            && !PairMachine.isSuperseded(partner, facts))
         {
             throw new StoreRefusedException(
                 $"{empty.Name} holds no cluster, and {open.Name} holds one whose standby is {known.PartnerUrl}. For a "
@@ -102,14 +105,14 @@ internal static class StoreLocator
         }
     }
 
-    /// <summary>Whether a location has a certain store in a certain role; false if it cannot be read.</summary>
-    public static async Task<bool> HasRoleAsync(StorePlace place, Guid id, StoreRole role, CancellationToken token)
+    /// <summary>Reads the facts of a certain store; null if the location has another one, or cannot be read.</summary>
+    public static async Task<StoreFacts?> TryReadAsync(StorePlace place, Guid id, CancellationToken token)
     {
         using var late = new CancellationTokenSource(Patience, place.Clock);
         var looking = place.LookAsync(readsAll: false, late.Token);
         await looking.WaitAsync(Patience, place.Clock, token).Settled();
-        return looking.IsCompletedSuccessfully
-            && (await looking).Facts is var facts && facts.OwnStoreId == id && facts.CatalogRole == role;
+        var facts = looking.IsCompletedSuccessfully ? (await looking).Facts : null;
+        return facts?.OwnStoreId == id ? facts : null;
     }
 
     /// <summary>Whether the recorded location needs no inspection.</summary>
