@@ -71,9 +71,9 @@ public sealed class ShareReader(
         long minBytes = first < chunks.Count ? chunks[first].Length : 1;
         var bytes = minBytes;
         var last = LastAcquired.Last;
-        for (var index = first + 1; index < chunks.Count && chunks[index].BaseOffset <= last; index++)
+        for (var next = first + 1; bytes < maxBytes && next < chunks.Count && chunks[next].BaseOffset <= last; next++)
         {
-            bytes += bytes < maxBytes ? chunks[index].Length : 0;
+            bytes += chunks[next].Length;
         }
 
         return (minBytes, bytes);
