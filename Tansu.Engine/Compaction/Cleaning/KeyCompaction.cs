@@ -104,7 +104,10 @@ internal sealed class KeyCompaction(Pace pace)
         var cleaner = new PartitionCleaner(scope, cleanup);
         var all = Compacted(scope, cleanup);
         var isComplete = true;
-        foreach (var (index, key) in all.Index())
+
+        // Begin anywhere, or a broker that always stops early would never reach the last partitions.
+        var first = new Random((int)scope.NowMs).Next(all.Length);
+        foreach (var (index, key) in all[first..].Concat(all[..first]).Index())
         {
             await scope.GiveWayAsync();
             await pace.RunAsync(scope, all.Length - index, async () => isComplete &=
