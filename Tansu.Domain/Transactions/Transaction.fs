@@ -91,7 +91,7 @@ type Transaction = {
     /// The groups whose offsets are part of the transaction, with the shard of each.
     Groups: ImmutableDictionary<string, int>
     /// The start of the open transaction, or else of the last one, in milliseconds since 1970; -1 for none. Another
-    /// broker's clock may have given the time, so only a starting broker counts the timeout from it.
+    /// broker's clock may have given the time, so only a waking broker counts the timeout from it.
     StartTimeMs: int64
     /// The time of the last change, in milliseconds since 1970.
     LastUpdateMs: int64

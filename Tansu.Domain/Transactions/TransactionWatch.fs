@@ -33,6 +33,9 @@ module TransactionWatch =
     /// The clock skew that a stored start time may have.
     let private skewMs = 5000L
 
+    /// The time for a producer to reconnect to a woken broker and end an overdue transaction.
+    let private wakeGraceMs = 6000
+
     /// The watch before the first search.
     let start () = { LastLearned = [||]; Unfinished = [||]; LastSearched = [||]; Uncoordinated = Dictionary() }
 
@@ -70,14 +73,14 @@ module TransactionWatch =
         let age _ (one: WatchedTransaction) = { one with Since = one.Since - time }
         { watch with Unfinished = Array.map (Map.map age) watch.Unfinished }
 
-    /// Counts the ongoing transactions from their stored start times, or short runs of a broker would never end them.
-    /// Each producer keeps `graceMs` to finish.
-    let backdate (now: TimeSpan) (wallClockMs: int64) (graceMs: int) watch =
+    /// Counts the transactions that were ongoing before the broker woke from their stored start times, or short wakes
+    /// would never end them. A later transaction may have its start time from a clock that was not yet corrected.
+    let backdate (now: TimeSpan) (wokeAt: TimeSpan) (wallClockMs: int64) watch =
         let age _ (one: WatchedTransaction) =
             let openMs = wallClockMs - one.Transaction.StartTimeMs - skewMs
-            let spentMs = min openMs (int64 (one.Transaction.TimeoutMs - graceMs))
+            let spentMs = min openMs (int64 (one.Transaction.TimeoutMs - wakeGraceMs))
 
-            if Transaction.isOngoing one.Transaction && spentMs > 0L then
+            if Transaction.isOngoing one.Transaction && one.Since < wokeAt && spentMs > 0L then
                 { one with Since = min one.Since (now - TimeSpan.FromMilliseconds(float spentMs)) }
             else
                 one

@@ -10,10 +10,21 @@ internal sealed class CalendarWatch(JobRunner runner, Func<TimeSpan, Task<bool>>
 {
     private static readonly Pause Tick = Pause.Of(TimeSpan.FromSeconds(1));
 
-    /// <summary>Whether the store was asked about the overdue jobs. A wrong clock must not cause polling.</summary>
+    /// <summary>The time for a wall clock to be corrected. A lasting lead may be the fault of the store.</summary>
+    private static readonly TimeSpan MaxCorrectionTime = TimeSpan.FromMinutes(1);
+
+    /// <summary>Whether the store was asked about the clock's lead. A wrong clock must not cause polling.</summary>
     private bool _hasAsked;
 
+    /// <summary>The timestamp at which the wall clock was last trusted; negative if never.</summary>
+    private long _trustedAt = -1;
+
     public Job Job => field ??= new("calendar", RunAsync);
+
+    /// <summary>Whether the wall clock has just jumped ahead of the store's, so that nothing may expire.</summary>
+    public bool DoubtsClock => Volatile.Read(ref _trustedAt) is >= 0 and var trustedAt
+        && options.TimeProvider.GetElapsedTime(trustedAt) < MaxCorrectionTime
+        && !TrustsClock;
 
     private long NowMs => options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -22,22 +33,24 @@ internal sealed class CalendarWatch(JobRunner runner, Func<TimeSpan, Task<bool>>
 
     private async Task<Pause> RunAsync(CancellationToken stopping)
     {
-        if (runner.FindOverdue(NowMs).Length == 0)
-        {
-            _hasAsked = false;
-            return Tick;
-        }
-
-        await Task.Delay(TimeSpan.FromMilliseconds(Duties.WakeDelayMs), options.TimeProvider, stopping);
         if (!TrustsClock && !_hasAsked)
         {
             // After a suspension, the store's time is old until its first response.
             _hasAsked = await checkClockAsync(options.StoreTimeout).WaitAsync(stopping);
         }
 
-        if (TrustsClock)
+        if (!TrustsClock)
         {
-            Array.ForEach(runner.FindOverdue(NowMs), static job => job.EndPause());
+            return Tick;
+        }
+
+        _hasAsked = false;
+        Volatile.Write(ref _trustedAt, options.TimeProvider.GetTimestamp());
+        var nowMs = NowMs;
+        if (runner.FindOverdue(nowMs).Length > 0)
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(Duties.WakeDelayMs), options.TimeProvider, stopping);
+            Array.ForEach(runner.FindOverdue(nowMs), static job => job.EndPause());
         }
 
         return Tick;

@@ -157,6 +157,7 @@ public sealed class Cluster : IAsyncDisposable
         _housekeeper = new(catalog, shards, nodes, History, Schemas, DataStore, turn, options.Groups, options)
         {
             Ended = _runner.Completion,
+            Calendar = new(_runner, TryCheckClockAsync, options),
         };
         _buckets = () => store.Buckets.Concat(Standby?.Store?.Buckets ?? []);
         RecordedStandby = new(store, _runner, mayNeglect: options is { Stores: null, IsReadOnly: false }, options);
@@ -388,7 +389,7 @@ public sealed class Cluster : IAsyncDisposable
         }
 
         Transactions.Backdate();
-        _runner.Start(Stage.Housekeeping, new CalendarWatch(_runner, TryCheckClockAsync, _options).Job);
+        _runner.Start(Stage.Housekeeping, _housekeeper.Calendar.Job);
     }
 
     /// <summary>Summarizes this broker's states, for <see cref="ClusterOptions.BeforeRollback"/>.</summary>

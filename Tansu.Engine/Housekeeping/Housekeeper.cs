@@ -37,6 +37,9 @@ internal sealed class Housekeeper(
     /// <summary>Completes when a log has failed for good, which ends the broker.</summary>
     public required Task Ended { get; init; }
 
+    /// <summary>Tells whether the wall clock may be wrong.</summary>
+    public required CalendarWatch Calendar { get; init; }
+
     /// <summary>Wake the job when so many records have gathered that the next pass should begin soon.</summary>
     public Job Job => field ??= new Job("housekeeping", RunAsync)
     {
@@ -69,6 +72,11 @@ internal sealed class Housekeeper(
 
     private async Task<Pause> RunAsync(CancellationToken stopping)
     {
+        if (Calendar.DoubtsClock)
+        {
+            return Pause.Of(TimeSpan.FromSeconds(1));
+        }
+
         var begun = options.TimeProvider.GetTimestamp();
         if (_defersKeys)
         {

@@ -282,8 +282,8 @@ public sealed class TransactionCoordinator
     /// <inheritdoc cref="TransactionTimer.SkipTimeAsync"/>
     internal Task SkipTimeAsync(TimeSpan time) => _timer.SkipTimeAsync(time);
 
-    /// <inheritdoc cref="TransactionTimer.Backdate"/>
-    internal void Backdate() => _timer.Backdate();
+    /// <summary>Counts the time for which transactions were open before this broker started.</summary>
+    internal void Backdate() => _timer.Backdate(wokeAt: TimeSpan.MaxValue);
 
     /// <summary>The replica of a shard.</summary>
     internal ShardReplica ReplicaOf(int shard) => _shards[shard];

@@ -26,7 +26,7 @@ public sealed record TransactionCoordinatorOptions
     /// <summary>The longest time that background commands wait for the store.</summary>
     public TimeSpan StoreTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>The store's clock, by which a suspension counts towards timeouts; null if there is none.</summary>
+    /// <summary>The store's clock, which reveals a suspension; null if there is none.</summary>
     public StoreClock? StoreClock { get; init; }
 
     /// <summary>The clock.</summary>

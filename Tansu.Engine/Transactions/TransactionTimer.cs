@@ -16,9 +16,6 @@ internal sealed class TransactionTimer(
     IReadOnlyList<Replica<ShardState, ShardCommand, ShardEvent, ShardReply>> shards,
     TransactionCoordinatorOptions options)
 {
-    /// <summary>The time for a producer to reconnect to a started broker and end an overdue transaction.</summary>
-    private const int StartGraceMs = 6000;
-
     private readonly Lock _lock = new();
     private TransactionWatch _watch = TransactionWatchModule.start();
 
@@ -46,7 +43,7 @@ internal sealed class TransactionTimer(
 
     private static Pause Interval => Pause.Of(TimeSpan.FromMilliseconds(TransactionWatchModule.IntervalMs));
 
-    private TimeSpan Now => (options.StoreClock ?? options.TimeProvider).GetElapsedTime(0);
+    private TimeSpan Now => options.TimeProvider.GetElapsedTime(0);
 
     /// <summary>Searches all shards once, and ends what has to end.</summary>
     public async Task LookAsync(CancellationToken stopping)
@@ -60,6 +57,11 @@ internal sealed class TransactionTimer(
         catch (Exception failure) when (failure is not StoreRefusedException)
         {
             first = ExceptionDispatchInfo.Capture(failure);
+        }
+
+        if (options.StoreClock?.FreezeSeenAt is { } resumedAt)
+        {
+            Backdate(options.TimeProvider.GetElapsedTime(0, resumedAt));
         }
 
         var now = Now;
@@ -96,15 +98,16 @@ internal sealed class TransactionTimer(
         return LookAsync(CancellationToken.None);
     }
 
-    /// <summary>Counts the time for which transactions were open before this broker started.</summary>
-    public void Backdate()
+    /// <summary>Counts the time of a sleep for the transactions that this broker knew before a certain time.</summary>
+    public void Backdate(TimeSpan wokeAt)
     {
+        // One wrong clock must not abort a transaction, which may hold the only copy of its records.
         var wallClockMs = Math.Min(
             options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(),
             options.StoreClock?.StoreTime?.ToUnixTimeMilliseconds() ?? long.MaxValue);
         lock (_lock)
         {
-            _watch = TransactionWatchModule.backdate(Now, wallClockMs, StartGraceMs, Learn(Now));
+            _watch = TransactionWatchModule.backdate(Now, wokeAt, wallClockMs, Learn(Now));
         }
     }
 

@@ -44,11 +44,13 @@ public sealed class StoreClock(TimeProvider machine) : TimeProvider
     /// <summary>The time that the monotonic clock has missed, in the unit of timestamps.</summary>
     private long _missed;
 
-    /// <summary>The machine's timestamp when a response last revealed a freeze.</summary>
     private long _freezeSeenAt = long.MinValue;
 
     /// <inheritdoc/>
     public override long TimestampFrequency => machine.TimestampFrequency;
+
+    /// <summary>The machine's timestamp when a response last revealed a freeze; null if none has.</summary>
+    public long? FreezeSeenAt => Volatile.Read(ref _freezeSeenAt) is > long.MinValue and var seenAt ? seenAt : null;
 
     /// <summary>A lower bound of the store's current time; null before the first report.</summary>
     public DateTimeOffset? StoreTime
@@ -80,7 +82,7 @@ public sealed class StoreClock(TimeProvider machine) : TimeProvider
     /// Returns an upper bound of the time that the machine has missed since a timestamp of its own clock. Zero if no
     /// response has revealed a freeze since then.
     /// </summary>
-    public TimeSpan MissedSince(long machineTimestamp) => Volatile.Read(ref _freezeSeenAt) > machineTimestamp
+    public TimeSpan MissedSince(long machineTimestamp) => FreezeSeenAt > machineTimestamp
         ? GetElapsedTime(0, Volatile.Read(ref _missed))
         : TimeSpan.Zero;
 

@@ -92,11 +92,55 @@ let private nothingDue (cluster: SleepingCluster) =
         Expect.equal stable 1L "the transaction has time left"
     }
 
-let private wrongClock (cluster: SleepingCluster) =
+let private afterOutage (cluster: SleepingCluster) =
+    task {
+        cluster.Faults <- { Faults.none with Delay = TimeSpan.FromMilliseconds 70.0 }
+        let isolated, _ = start cluster
+        do! isolated.Produce true
+        isolated.SetFaults Faults.away
+        cluster.HasLinks <- false
+        let other, client = start cluster
+
+        for _ in 1..200 do
+            do! client.Write("t", "key", "value")
+
+        do! other.Stop()
+        do! expectWake cluster 400 32 (fun () -> isolated)
+    }
+
+/// The transaction's stored start time is an hour old, but the transaction is not.
+let private transactionAtResume (cluster: SleepingCluster) =
     task {
         let broker, client = start cluster
         do! broker.Produce false
-        do! cluster.Sleep 70.0
+        broker.Freeze()
+        do! cluster.Sleep 3600.0
+        broker.Resume()
+        do! broker.Produce false
+        do! client.Abandon("t", "open")
+        do! cluster.Sleep 60.0
+        let! stable = client.LastStableOffset "t"
+        Expect.equal stable 2L "the transaction has time left"
+    }
+
+let private wrongStoreClock (cluster: SleepingCluster) =
+    task {
+        let broker, client = start cluster
+        do! broker.Produce false
+        do! client.Abandon("t", "open")
+        do! cluster.Sleep 5.0
+        cluster.Bucket.Skew <- fun () -> TimeSpan.FromHours 1.0
+        do! cluster.Sleep 400.0
+        let! stable = client.LastStableOffset "t"
+        Expect.equal stable 1L "the transaction has time left"
+    }
+
+/// The first regular run of maintenance comes after 60 s awake.
+let private wrongClock awakeSeconds (cluster: SleepingCluster) =
+    task {
+        let broker, client = start cluster
+        do! broker.Produce false
+        do! cluster.Sleep awakeSeconds
         broker.Freeze()
         do! cluster.Sleep daySeconds
         broker.Resume()
@@ -202,7 +246,11 @@ let scenarios: (string * (SleepingCluster -> Task<unit>)) list = [
     "a used cluster starts after a kill", usedStart true (40 + 2 * 256) 32
     "a broker resumes far behind", resumeBehind
     "a restart with nothing due", nothingDue
-    "a wall clock that is ahead after a resume", wrongClock
+    "a wall clock that is ahead after a resume", wrongClock 70.0
+    "a regular run while the wall clock is ahead", wrongClock 45.0
+    "a transaction that begins before the clock is corrected", transactionAtResume
+    "a store whose clock jumps ahead", wrongStoreClock
+    "a broker recovers from an outage far behind", afterOutage
     "an unchanged compacted topic", unchangedTopic "1000"
     "an unchanged active segment", unchangedTopic "604800000"
     "interrupted erasures", interrupted
