@@ -24,6 +24,9 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
     /// <summary>The largest gap between two chunks that are read with one request.</summary>
     private const int GapBytes = 64 * 1024;
 
+    /// <summary>More chunks of an entry are cheaper to read as one range than as a range each.</summary>
+    private const int FewChunks = 8;
+
     /// <summary>The number of requests of the largest size that fill the memory; null for all parallel ones.</summary>
     public int? LargeReads { get; init; }
 
@@ -66,6 +69,7 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
         }
 
         missing.Sort((left, right) => Compare(chunks[left], chunks[right]));
+        await ReadSmallAsync(chunks, missing, loaded, cancellationToken);
         await ReadAsync(chunks, missing, loaded, cancellationToken);
         for (var index = 0; index < loaded.Length; index++)
         {
@@ -78,6 +82,22 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
         }
 
         return loaded;
+    }
+
+    /// <summary>Reads the chunks of small entries together, and removes them from the missing ones.</summary>
+    private async Task ReadSmallAsync(
+        IReadOnlyList<Chunk> chunks, List<int> missing, LoadedChunk[] loaded, CancellationToken token)
+    {
+        var scattered = missing
+            .GroupBy(index => EntryNumber(chunks[index]))
+            .Where(static entry => entry.Key > 0 && entry.Count() <= FewChunks)
+            .SelectMany(static entry => entry);
+        var (filled, requests) = await SmallPayloads.ReadAsync(log, scattered, RangeOf, token);
+        Reads += requests;
+        ReadBytes += filled.Sum(index => (long)chunks[index].Length);
+        missing.RemoveAll(filled.ToHashSet().Contains);
+
+        PayloadRange RangeOf(int index) => new(EntryNumber(chunks[index]), chunks[index].Position, loaded[index].Bytes);
     }
 
     private async Task ReadAsync(IReadOnlyList<Chunk> chunks, List<int> missing, LoadedChunk[] loaded, CancellationToken cancellationToken)

@@ -11,6 +11,8 @@ internal sealed class MeasuredLog(IEventLog inner, StoreMeasures measures) : IEv
 
     public ILogFiles? Files => inner.Files;
 
+    public bool ReadsManyPayloads => inner.ReadsManyPayloads;
+
     public ValueTask<AppendOutcome> TryAppendAsync(
         long number, ReadOnlySequence<byte> head, ReadOnlySequence<byte> payload, CancellationToken cancellationToken) =>
         measures.TimeAsync(
@@ -31,6 +33,13 @@ internal sealed class MeasuredLog(IEventLog inner, StoreMeasures measures) : IEv
 
     public ValueTask ReadPayloadAsync(long number, int position, Memory<byte> destination, CancellationToken cancellationToken) =>
         measures.TimeAsync(StoreRequestKind.ReadRecords, destination.Length, () => inner.ReadPayloadAsync(number, position, destination, cancellationToken));
+
+    public ValueTask<bool> TryReadPayloadsAsync(
+        IReadOnlyList<PayloadRange> ranges, CancellationToken cancellationToken) =>
+        measures.TimeAsync(
+            StoreRequestKind.ReadRecords,
+            ranges.Sum(static range => range.Destination.Length),
+            () => inner.TryReadPayloadsAsync(ranges, cancellationToken));
 
     public ValueTask SaveSnapshotAsync(long number, ReadOnlySequence<byte> content, CancellationToken cancellationToken) =>
         measures.TimeAsync(StoreRequestKind.SaveSnapshot, content.Length, () => inner.SaveSnapshotAsync(number, content, cancellationToken));

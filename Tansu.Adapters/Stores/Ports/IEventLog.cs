@@ -32,12 +32,15 @@ public interface IEventLog : IAsyncDisposable
     /// <summary>The log's files; null unless the store is a directory.</summary>
     ILogFiles? Files => null;
 
+    /// <summary>Whether the store supports <see cref="TryReadPayloadsAsync"/>.</summary>
+    bool ReadsManyPayloads => false;
+
     /// <summary>Tries to create entry <paramref name="number"/> with one durable write.</summary>
     /// <param name="number">The number of the new entry: the last number that the caller knows, plus one.</param>
     /// <param name="head">The entry's head, which must not be empty. The store does not interpret it.</param>
     /// <param name="payload">
     /// Record batches and the gaps between them; may be empty. The batches have at most
-    /// <see cref="StoreLimits.InlinePayloadBytes"/> bytes.
+    /// <see cref="StoreLimits.InlinePayloadBytes"/> bytes, or 32 MiB in a standby on object storage.
     /// </param>
     /// <param name="cancellationToken">
     /// Cancels the append only while the entry has certainly not been created. Once the write may have reached the
@@ -103,6 +106,11 @@ public interface IEventLog : IAsyncDisposable
     /// <exception cref="EntryMissingException">The entry has been trimmed or was never created.</exception>
     /// <exception cref="ArgumentOutOfRangeException">The range is not inside the payload.</exception>
     ValueTask ReadPayloadAsync(long number, int position, Memory<byte> destination, CancellationToken cancellationToken);
+
+    /// <summary>Fills ranges of many entries with one request.</summary>
+    /// <returns>False unless all are filled. <see cref="ReadPayloadAsync"/> then reports what is missing.</returns>
+    ValueTask<bool> TryReadPayloadsAsync(IReadOnlyList<PayloadRange> ranges, CancellationToken cancellationToken) =>
+        new(false);
 
     /// <summary>
     /// Saves <paramref name="content"/> as the state after entry <paramref name="number"/>. The snapshot is durable

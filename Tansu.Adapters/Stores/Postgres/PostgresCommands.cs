@@ -80,6 +80,9 @@ internal static class PostgresCommands
     public static NpgsqlParameter Parameter(string value) =>
         new NpgsqlParameter<string> { TypedValue = value, NpgsqlDbType = NpgsqlDbType.Text };
 
+    /// <summary>Sends an array as text, which the statement casts. The driver is built without arrays.</summary>
+    public static NpgsqlParameter Parameter(IEnumerable<long> values) => Parameter($"{{{string.Join(',', values)}}}");
+
     public static NpgsqlParameter Parameter(ReadOnlyMemory<byte> value) =>
         new NpgsqlParameter<ReadOnlyMemory<byte>> { TypedValue = value, NpgsqlDbType = NpgsqlDbType.Bytea };
 

@@ -39,35 +39,30 @@ internal sealed class PostgresEventLog(
         ON CONFLICT DO NOTHING
         """;
 
-    private static readonly string Append = $"{AppendIf(OnLog(5))} RETURNING statement_timestamp()";
-
-    /// <summary>
-    /// Appends on the verified server, soon after <see cref="Append"/> by that server's clock. A busy writer so saves
-    /// the lookup and the returned row, which add a tenth to a commit.
-    /// </summary>
-    private static readonly string AppendAgain =
-        AppendIf("pg_postmaster_start_time() = $5 AND statement_timestamp() < $6");
-
-    /// <summary>Too short to restore the tables of a running server and to write the lost entries again.</summary>
-    private static readonly TimeSpan ProofLifetime = TimeSpan.FromMilliseconds(250);
-
     /// <summary>
     /// Reads heads up to a limit of bytes. The server knows the lengths of external values without reading them, so
     /// entries beyond the limit cost nothing.
     /// </summary>
+    /// <remarks>
+    /// The newest entry gives the tail, because the log's row may have many dead versions. The row decides if the
+    /// entries end before one that this broker has seen, or has had a conflict with.
+    /// </remarks>
     private static readonly string Heads =
         $"""
+        WITH found AS (SELECT coalesce(
+            (SELECT number FROM tansu_entry WHERE log = $1 AND number >= greatest($5, $7) ORDER BY number DESC LIMIT 1),
+            (SELECT tail FROM tansu_log WHERE id = $1)) AS tail)
         SELECT tail, number, head, payload_length, current_setting('synchronous_standby_names') <> '',
-            CASE WHEN tail > $6 THEN (
+            CASE WHEN tail > $7 THEN (
                 SELECT substring(head FROM 1 FOR {EntryHead.IdentityBytes}) FROM tansu_entry
-                WHERE log = $1 AND number = (SELECT tail FROM tansu_log WHERE id = $1)) END,
+                WHERE log = $1 AND number = (SELECT tail FROM found)) END,
             statement_timestamp()
-        FROM tansu_log LEFT JOIN (
+        FROM found LEFT JOIN (
             SELECT number, head, octet_length(payload) AS payload_length,
                 sum(octet_length(head)) OVER (ORDER BY number) - octet_length(head) AS bytes_before
             FROM (SELECT number, head, payload FROM tansu_entry WHERE log = $1 AND number > $2 ORDER BY number LIMIT $3) AS next
         ) AS sized ON bytes_before < $4
-        WHERE id = $1 AND {OnLog(5)}
+        WHERE tail IS NOT NULL AND {OnLog(6)}
         ORDER BY number
         """;
 
@@ -84,23 +79,44 @@ internal sealed class PostgresEventLog(
         WHERE log = $1 AND number = $2 AND {OnLog(5)}
         """;
 
-    /// <summary>Deletes the lowest entries first, so that the remaining ones have no gaps.</summary>
-    private static readonly string Trim =
+    private static readonly string Payloads =
         $"""
-        DELETE FROM tansu_entry
-        WHERE log = $1 AND number < least($2, (SELECT min(number) FROM tansu_entry WHERE log = $1) + $3)
-            AND {OnLog(4)} AND {Durably}
+        SELECT (SELECT substring(payload FROM skipped + 1 FOR bytes) FROM tansu_entry WHERE log = $1 AND number = entry)
+        FROM unnest($2::bigint[], $3::integer[], $4::integer[]) WITH ORDINALITY AS wanted (entry, skipped, bytes, place)
+        WHERE {OnLog(5)} ORDER BY place
         """;
 
+    /// <summary>Deletes the lowest entries first, so that the remaining ones have no gaps.</summary>
+    /// <remarks>
+    /// The search skips the dead rows of earlier trims, unless a restore has brought those entries back.
+    /// </remarks>
+    private static readonly string Trim =
+        $"""
+        WITH lowest AS (
+            SELECT number FROM tansu_entry
+            WHERE log = $1 AND {OnLog(5)}
+                AND number >= coalesce((SELECT 0 FROM tansu_entry WHERE log = $1 AND number = $4 - 1), $4)
+            ORDER BY number LIMIT 1),
+        deleted AS (
+            DELETE FROM tansu_entry
+            WHERE log = $1 AND number >= (TABLE lowest) AND number < least($2, (TABLE lowest) + $3) AND {Durably}
+            RETURNING number)
+        SELECT coalesce(max(number) + 1, (TABLE lowest), $4), count(*) FROM deleted
+        """;
+
+    private readonly PostgresAppends _appends = new(connections, name, id, options);
     private readonly PostgresSnapshots _snapshots = new(connections, name, id, options.OnDamage);
     private readonly LastSeenEntry _seen = connections.Guard.Watch(id, name);
-    private volatile Proof? _proof;
+    private long _conflictAt;
+    private long _trimmedBelow;
     private long _durableUntil;
     private int _disposed;
 
     public string Name => name;
 
     public Exception? AppendError { get; private set; }
+
+    public bool ReadsManyPayloads => true;
 
     /// <summary>Whether the log must be opened again before it can be used.</summary>
     public bool IsDisposed => Volatile.Read(ref _disposed) != 0;
@@ -166,9 +182,10 @@ internal sealed class PostgresEventLog(
             isSent = true;
             if (!await connections.RunCheckedAsync(
                 lease.Connection,
-                (open, token) => InsertAsync(open, number, headBytes, payloadBytes, token),
+                (open, token) => _appends.InsertAsync(open, number, headBytes, payloadBytes, token),
                 work).ConfigureAwait(false))
             {
+                Volatile.Write(ref _conflictAt, number);
                 return AppendOutcome.Conflict;
             }
         }
@@ -248,6 +265,17 @@ internal sealed class PostgresEventLog(
         ArgumentOutOfRangeException.ThrowIfGreaterThan(position, length - destination.Length);
     }
 
+    public async ValueTask<bool> TryReadPayloadsAsync(
+        IReadOnlyList<PayloadRange> ranges, CancellationToken cancellationToken)
+    {
+        ObjectDisposedException.ThrowIf(IsDisposed, this);
+        return await connections.ReadAsync(
+            $"Reading entries of log {name}",
+            ranges.Sum(static range => range.Destination.Length),
+            (connection, token) => FillAsync(connection, ranges, token),
+            cancellationToken).ConfigureAwait(false);
+    }
+
     public async ValueTask SaveSnapshotAsync(
         long number,
         ReadOnlySequence<byte> content,
@@ -272,8 +300,7 @@ internal sealed class PostgresEventLog(
         while (await connections.RunAsync(
             $"Trimming log {name}",
             TrimEntriesAtOnce * (long)HeadBytesAtOnce / 16,
-            (connection, token) =>
-                Guarded(connection, Trim, Parameter(below), Parameter(TrimEntriesAtOnce)).RunAsync(token),
+            (connection, token) => TrimSomeAsync(connection, below, token),
             cancellationToken).ConfigureAwait(false) > 0)
         {
         }
@@ -343,66 +370,52 @@ internal sealed class PostgresEventLog(
         }
     }
 
-    /// <summary>Makes the statement that appends an entry by compare-and-swap.</summary>
-    /// <remarks>
-    /// Of two concurrent appends, the second waits for the first one's lock on the log's row. It then reads the row
-    /// again, finds another tail, and inserts nothing.
-    /// </remarks>
-    private static string AppendIf(string condition) =>
-        $"""
-        WITH advanced AS (UPDATE tansu_log SET tail = $2 WHERE id = $1 AND tail = $2 - 1 AND {condition} RETURNING id)
-        INSERT INTO tansu_entry (log, number, head, payload) SELECT id, $2, $3, $4 FROM advanced
-        WHERE {Durably}
-        """;
-
     /// <summary>Makes a command whose parameters are the log's id, the given ones, and those of the guard.</summary>
     private NpgsqlCommand Guarded(
         NpgsqlConnection connection, string statement, params ReadOnlySpan<NpgsqlParameter> own) =>
         connections.Guard.CommandOnLog(connection, statement, _seen, [Parameter(id), .. own]);
 
-    /// <summary>Runs the statement that appends an entry; false after a conflict.</summary>
-    private async Task<bool> InsertAsync(
-        NpgsqlConnection connection,
-        long number,
-        SequenceStream head,
-        SequenceStream payload,
-        CancellationToken cancellationToken)
+    /// <summary>Deletes some of the entries before a number, and returns their count.</summary>
+    private async Task<long> TrimSomeAsync(NpgsqlConnection connection, long below, CancellationToken token)
     {
-        // Expire the proof early here, so that the server seldom has to reject it.
-        if (_proof is { } proof && options.TimeProvider.GetElapsedTime(proof.Timestamp) < ProofLifetime * 0.8)
-        {
-            using var again = connection.Command(
-                AppendAgain,
-                Parameter(id),
-                Parameter(number),
-                Parameter(head),
-                Parameter(payload),
-                connections.Guard.Server(),
-                Parameter(proof.ServerTime + ProofLifetime));
-            if (await again.ExecuteNonQueryAsync(cancellationToken).ConfigureAwait(false) > 0)
-            {
-                return true;
-            }
-        }
-
-        _proof = null;
-        using var command = Guarded(connection, Append, Parameter(number), Parameter(head), Parameter(payload));
-        var (begun, sentAt) = (options.TimeProvider.GetTimestamp(), options.Clock?.GetTimestamp() ?? 0);
-        var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
+        var from = Volatile.Read(ref _trimmedBelow);
+        using var command = Guarded(connection, Trim, Parameter(below), Parameter(TrimEntriesAtOnce), Parameter(from));
+        var row = await command.ExecuteReaderAsync(token).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {
-            if (!await row.ReadAsync(cancellationToken).ConfigureAwait(false))
-            {
-                return false;
-            }
-
-            var serverTime = row.GetDateTime(0);
-            options.Clock?.Report(sentAt, serverTime);
+            await row.ReadAsync(token).ConfigureAwait(false);
+            var (next, count) = (row.GetInt64(0), row.GetInt64(1));
 
             // The commit follows the row. Disposing the reader would wait for it without a time limit.
-            await row.NextResultAsync(cancellationToken).ConfigureAwait(false);
-            _proof = new Proof(begun, serverTime);
-            return true;
+            await row.NextResultAsync(token).ConfigureAwait(false);
+            Volatile.Write(ref _trimmedBelow, next);
+            return count;
+        }
+    }
+
+    private async Task<bool> FillAsync(
+        NpgsqlConnection connection, IReadOnlyList<PayloadRange> ranges, CancellationToken token)
+    {
+        using var command = Guarded(
+            connection,
+            Payloads,
+            Parameter(ranges.Select(static range => range.Number)),
+            Parameter(ranges.Select(static range => (long)range.Position)),
+            Parameter(ranges.Select(static range => (long)range.Destination.Length)));
+        var row = await command.ExecuteReaderAsync(CommandBehavior.SequentialAccess, token).ConfigureAwait(false);
+        await using (row.ConfigureAwait(false))
+        {
+            var filled = 0;
+            for (var index = 0; await row.ReadAsync(token).ConfigureAwait(false); index++)
+            {
+                if (!await row.IsDBNullAsync(0, token).ConfigureAwait(false)
+                    && await row.FillAsync(0, ranges[index].Destination, token).ConfigureAwait(false))
+                {
+                    filled++;
+                }
+            }
+
+            return filled == ranges.Count;
         }
     }
 
@@ -412,8 +425,13 @@ internal sealed class PostgresEventLog(
         int maxEntries,
         CancellationToken cancellationToken)
     {
-        using var command =
-            Guarded(connection, Heads, Parameter(after), Parameter(maxEntries), Parameter(HeadBytesAtOnce));
+        using var command = Guarded(
+            connection,
+            Heads,
+            Parameter(after),
+            Parameter(maxEntries),
+            Parameter(HeadBytesAtOnce),
+            Parameter(Volatile.Read(ref _conflictAt)));
         var sentAt = options.Clock?.GetTimestamp() ?? 0;
         var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
@@ -451,7 +469,4 @@ internal sealed class PostgresEventLog(
                 : (new EntryHeads(whole, isEnd), tail.Value, hasSynchronousStandby);
         }
     }
-
-    /// <summary>An append that found the log intact: its local timestamp, and the server's time.</summary>
-    private sealed record Proof(long Timestamp, DateTime ServerTime);
 }

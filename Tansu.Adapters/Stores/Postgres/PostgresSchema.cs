@@ -39,8 +39,7 @@ internal static class PostgresSchema
     /// <remarks>
     /// <para>A log's row changes with every commit. That is cheap as long as the row's page has room and no index
     /// contains <c>tail</c>.</para>
-    /// <para>Stored bytes are record batches, mostly compressed already. Because the server does not compress them
-    /// again, it can read a range of them without the rest.</para>
+    /// <para>The server does not compress stored bytes, so that it can read a range of them without the rest.</para>
     /// </remarks>
     private const string CreateVersion1 =
         """

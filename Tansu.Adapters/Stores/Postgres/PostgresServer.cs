@@ -14,7 +14,7 @@ internal sealed class PostgresServer : IAsyncDisposable
     /// </summary>
     private const int KeepAliveSeconds = 10;
 
-    private const int PreparedStatements = 24;
+    private const int PreparedStatements = 28;
 
     private readonly PostgresSource _preparing;
 

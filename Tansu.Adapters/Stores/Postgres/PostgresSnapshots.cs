@@ -17,7 +17,10 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
     private static readonly string Save =
         $"""
         INSERT INTO tansu_snapshot (log, number, crc32c, content)
-        SELECT $1, $2, $3, $4 FROM tansu_log WHERE id = $1 AND tail >= $2 AND {OnLog(5)} AND {Durably}
+        SELECT $1, $2, $3, $4
+        WHERE {OnLog(5)} AND {Durably} AND coalesce(
+            (SELECT true FROM tansu_entry WHERE log = $1 AND number = $2),
+            (SELECT tail >= $2 FROM tansu_log WHERE id = $1))
         ON CONFLICT (log, number) DO UPDATE SET crc32c = excluded.crc32c, content = excluded.content
         """;
 

@@ -34,6 +34,7 @@ let tests =
         Contract.contract ("file", Helpers.temporaryFileStore)
         Tier.ci (Contract.contract ("postgres", Postgres.make))
         Tier.ci (Contract.contract ("postgres behind a pooler", PostgresPoolers.make))
+        Tier.all (Contract.contract ("postgres with a grown table", PostgresNeighbours.make))
         Tier.ci (Contract.contract ("s3", S3Server.fresh))
         Tier.ci (Contract.contract ("azure", AzureServer.fresh))
         severalBrokers
@@ -50,6 +51,7 @@ let tests =
         PostgresUrls.tests
         Tier.ci PostgresPoolers.tests
         Tier.ci PostgresHosts.tests
+        Tier.ci PostgresNeighbours.tests
         Tier.ci PostgresRollbacks.tests
         Tier.ci PostgresProviders.tests
         Tier.ci PostgresFunctions.tests

@@ -77,6 +77,37 @@ let tests =
                     Expect.equal largest (expected * chunkBytes) "the largest read"
                 })
 
+        testCaseTask "PostgreSQL reads the chunks of many small entries with one statement" (fun () ->
+            task {
+                let server, none = Stores.PostgresServer.shared.Value, CancellationToken.None
+                let! database = server.NewDatabase()
+
+                use! postgres =
+                    PostgresStore.OpenAsync(server.Url database, StoreOptions.Default, none)
+
+                let! log = postgres.OpenLogAsync("shard-0", none)
+                let small = ResizeArray<Chunk>()
+
+                for chunk in chunks do
+                    let number = chunk.BaseOffset + 1L
+                    let batch = Rig.recordBatch 1 (10 + int number)
+                    let! _ = Stores.Helpers.tryAppend log number [| 1uy |] (Array.append [| 0uy |] batch)
+                    small.Add { chunk with Source = InlineEntry number; Position = 1; Length = batch.Length }
+
+                use blocks = new NativeBlocks()
+                let reader = RecordsReader(0, log, postgres.Blobs, RecordCache 0L, 0)
+                let loader = ChunkLoader(log, postgres.Blobs, reader, blocks, 8, 1_000_000L)
+                let! loaded = loader.LoadAsync(small, null, none)
+                Expect.all loaded (fun chunk -> isNull chunk.Damage) "intact batches"
+                Expect.equal loader.Reads 1L "statements"
+                do! log.TrimAsync(2L, none)
+
+                do!
+                    Stores.Helpers.failsWith<EntryMissingException> "a trimmed entry" (fun () ->
+                        loader.LoadAsync(small, null, none).AsTask())
+            })
+        |> Tier.ci
+
         testCase "memory that has been returned is used again, and is no more than was needed at once" (fun () ->
             let before = NativeBlock.BytesInUse
             let blocks = new NativeBlocks()

@@ -17,6 +17,7 @@ let private logOperations: (string * (IStore -> IEventLog -> Task)) list = [
     "append", (fun _ log -> appendUntilKnown log (ref 0) 4L [| 4uy |])
     "read heads", (fun _ log -> readHeads log 3L 1)
     "read a payload", (fun _ log -> readPayload log 3L 0 1)
+    "read payloads", (fun _ log -> log.TryReadPayloadsAsync([| PayloadRange(3L, 0, Memory [| 0uy |]) |], none).AsTask())
     "save a snapshot", (fun _ log -> log.SaveSnapshotAsync(3L, sequence [| 1uy |], none).AsTask())
     "load a snapshot", (fun _ log -> log.LoadSnapshotAsync(9L, none).AsTask())
     "trim", (fun _ log -> log.TrimAsync(3L, none).AsTask())
@@ -81,20 +82,27 @@ let private expectAllRejected url operations (lose: unit -> Task<unit>) =
             "the new history is intact"
     }
 
-let private withTwoEntries (server: Server) =
+let private withTwoEntriesIn isGrown (server: Server) =
     task {
-        let! database = server.NewDatabase()
+        let! database =
+            if isGrown then
+                PostgresNeighbours.newGrownDatabase server
+            else
+                server.NewDatabase()
+
         use! store = openUrl (server.Url database)
         let! log = openLogPatiently store
         do! appendRange log 1L 2L
         return database
     }
 
-let private replaced (isPromoted: bool) (name: string) =
+let private withTwoEntries = withTwoEntriesIn false
+
+let private replaced isGrown (isPromoted: bool) (name: string) =
     testCaseTask $"behind a pooler, no statement runs on {name} that has replaced an entry" (fun () ->
         task {
             let server = Server.Start()
-            let! database = withTwoEntries server
+            let! database = withTwoEntriesIn isGrown server
             let url = Pooler.Start(server, "transaction", []).Url database
             let standby = server.StartStandby()
             standby.Stop()
@@ -117,11 +125,11 @@ let private replaced (isPromoted: bool) (name: string) =
                 Expect.hasLength heads 1 "a broker that has lost nothing continues after a restart"
         })
 
-let private restoredInPlace =
+let private restoredInPlace isGrown =
     testCaseTask "no statement runs on a log that was restored on the running server" (fun () ->
         task {
             let server = shared.Value
-            let! database = withTwoEntries server
+            let! database = withTwoEntriesIn isGrown server
 
             do!
                 expectAllRejected (server.Url database) logOperations (fun () ->
@@ -201,9 +209,10 @@ let private reportsTime =
 
 let tests =
     testList "postgres rollbacks" [
-        replaced true "a promoted replica"
-        replaced false "a restored disk"
-        restoredInPlace
+        replaced false true "a promoted replica"
+        replaced false false "a restored disk"
+        restoredInPlace false
+        Tier.all (testList "with a grown table" [ replaced true true "a promoted replica"; restoredInPlace true ])
         unconfirmed
         reportsTime
     ]
