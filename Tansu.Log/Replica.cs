@@ -355,7 +355,8 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
         _stopping.Dispose();
     }
 
-    private async Task CatchUpSinceAsync(long arrival, TimeSpan timeout)
+    /// <summary>Learns all entries that existed at a <see cref="ReadOrder"/>, beside any commit in flight.</summary>
+    internal async Task CatchUpSinceAsync(long arrival, TimeSpan timeout)
     {
         if (_reader.Covers(arrival))
         {

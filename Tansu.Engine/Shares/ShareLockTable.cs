@@ -122,7 +122,7 @@ internal sealed class ShareLockTable(ShareOptions options)
         try
         {
             var begun = replica.ProvenEnd.Now;
-            await replica.CatchUpAsync(options.StoreTimeout);
+            await replica.CatchUpSinceAsync(ReadOrder.Now, options.StoreTimeout);
             replica.ProvenEnd.Note(begun, replica.Current.EntryNumber);
             return Checked(hold, acquired);
         }

@@ -1,5 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Domain;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
@@ -33,6 +35,9 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
 
     /// <summary>Identifies the client's connection, if the command has a chain.</summary>
     public virtual (object? Session, long Chain) Sender => (null, chain?.Id ?? 0);
+
+    /// <summary>The consumer or transactional producer that the command itself identifies, if any.</summary>
+    public CommandSender NamedSender => command is ShardCommand ofShard ? Senders.ofCommand(ofShard) : default;
 
     /// <summary>The ticket of the client's request; null for the broker's own work and forwarded commands.</summary>
     public RequestTicket? Ticket { get; init; }

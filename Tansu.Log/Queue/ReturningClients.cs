@@ -12,8 +12,12 @@ internal sealed class ReturningClients(ReplicaOptions options)
     /// <summary>A client is forgotten after this many commits without a command of its own.</summary>
     private const int RememberedCommits = 4;
 
+    /// <summary>The same for a transactional producer, which may pause between its transactions.</summary>
+    private const int RememberedProducerCommits = 64;
+
     private readonly Lock _lock = new();
-    private readonly Dictionary<(object? Session, long Chain), Client> _clients = [];
+    private readonly Dictionary<ClientKey, Client> _clients = [];
+    private readonly Dictionary<long, Producer> _producers = [];
     private long _commit;
     private long _answeredAt;
     private TimeSpan _patience;
@@ -51,29 +55,27 @@ internal sealed class ReturningClients(ReplicaOptions options)
     /// <summary>Notes a command, before the loop can take it.</summary>
     public void NoteArrival<TCommand, TReply>(PendingCommand<TCommand, TReply> pending)
     {
-        if (!IsEnabled || pending.Chain is null)
+        if (!IsEnabled)
         {
             return;
         }
 
+        var sender = pending.NamedSender;
+        var key = KeyOf(pending, sender);
+        var isStep = sender.SentStep != TransactionSteps.None;
         lock (_lock)
         {
-            _arrived++;
-            if (!_clients.TryGetValue(pending.Sender, out var client))
-            {
-                return;
-            }
-
+            _arrived += key is not null || isStep ? 1 : 0;
             var isLate = options.TimeProvider.GetElapsedTime(_answeredAt) > _patience;
-            if (isLate || client.Commit != _commit || client.Free == 0)
+            if (key is not null && _clients.TryGetValue(key.Value, out var client))
             {
-                client.PromptInARow = 0;
-                return;
+                NoteReturn(client, isLate);
             }
 
-            client.Free--;
-            client.PromptInARow += Gathering.isAwaited(client.PromptInARow) ? 0 : 1;
-            _awaited -= client.IsAwaited ? 1 : 0;
+            if (isStep && !isLate && _producers.TryGetValue(sender.OfProducer, out var producer))
+            {
+                NoteReturn(producer, sender.SentStep);
+            }
         }
     }
 
@@ -105,9 +107,18 @@ internal sealed class ReturningClients(ReplicaOptions options)
             _patience = Gathering.patience(usualCommit);
             foreach (var pending in commands)
             {
-                if (pending.Chain is not null && _patience > TimeSpan.Zero)
+                if (_patience > TimeSpan.Zero)
                 {
-                    Expect(CollectionsMarshal.GetValueRefOrAddDefault(_clients, pending.Sender, out _) ??= new());
+                    Expect(pending);
+                }
+            }
+
+            foreach (var (id, producer) in _producers)
+            {
+                _awaited += producer.Commit == _commit && producer.IsAwaited ? 1 : 0;
+                if (_commit - producer.Commit >= RememberedProducerCommits)
+                {
+                    _producers.Remove(id);
                 }
             }
 
@@ -119,6 +130,59 @@ internal sealed class ReturningClients(ReplicaOptions options)
                 }
             }
         }
+    }
+
+    private static ClientKey? KeyOf<TCommand, TReply>(PendingCommand<TCommand, TReply> pending, CommandSender sender) =>
+        pending.Chain is not null ? new ClientKey(pending.Sender.Session, pending.Sender.Chain, null)
+        : sender.OfGroup is not null ? new ClientKey(sender.OfGroup, 0, sender.OfMember)
+        : null;
+
+    private void NoteReturn(Client client, bool isLate)
+    {
+        if (isLate || client.Commit != _commit || client.Free == 0)
+        {
+            client.PromptInARow = 0;
+            return;
+        }
+
+        client.Free--;
+        client.PromptInARow += Gathering.isAwaited(client.PromptInARow) ? 0 : 1;
+        _awaited -= client.IsAwaited ? 1 : 0;
+    }
+
+    private void NoteReturn(Producer producer, TransactionSteps step)
+    {
+        // More records are not a next step: their connection's window decides whether they are awaited.
+        if (producer.Commit == _commit && !producer.HasReturned && (producer.Answered & step) == 0)
+        {
+            producer.HasReturned = true;
+            _awaited -= producer.IsAwaited ? 1 : 0;
+        }
+    }
+
+    private void Expect<TCommand, TReply>(PendingCommand<TCommand, TReply> pending)
+    {
+        var sender = pending.NamedSender;
+        if (KeyOf(pending, sender) is { } key)
+        {
+            Expect(CollectionsMarshal.GetValueRefOrAddDefault(_clients, key, out _) ??= new());
+        }
+
+        if (sender.SentStep == TransactionSteps.None)
+        {
+            return;
+        }
+
+        var producer = CollectionsMarshal.GetValueRefOrAddDefault(_producers, sender.OfProducer, out _) ??= new();
+        if (producer.Commit != _commit)
+        {
+            producer.Prompt = producer.Prompt.Note(producer.Answered, producer.HasReturned);
+            producer.Commit = _commit;
+            producer.Answered = TransactionSteps.None;
+            producer.HasReturned = false;
+        }
+
+        producer.Answered |= sender.SentStep;
     }
 
     private void Expect(Client client)
@@ -136,7 +200,27 @@ internal sealed class ReturningClients(ReplicaOptions options)
         _awaited += client.IsAwaited ? 1 : 0;
     }
 
-    /// <summary>The commands of one connection.</summary>
+    /// <summary>A connection's session and chain, or a group and its member.</summary>
+    private readonly record struct ClientKey(object? Scope, long Chain, string? Member);
+
+    /// <summary>A transactional producer, whose steps come over several connections.</summary>
+    private sealed class Producer
+    {
+        /// <summary>The last commit that answered the producer.</summary>
+        public long Commit { get; set; }
+
+        /// <summary>The steps in that commit.</summary>
+        public TransactionSteps Answered { get; set; }
+
+        /// <summary>Whether another step has followed them promptly.</summary>
+        public bool HasReturned { get; set; }
+
+        public PromptSteps Prompt { get; set; }
+
+        public bool IsAwaited => Prompt.IsAwaitedAfter(Answered);
+    }
+
+    /// <summary>The commands of one connection or consumer.</summary>
     private sealed class Client
     {
         /// <summary>The last commit that answered the client.</summary>
