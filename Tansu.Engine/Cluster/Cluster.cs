@@ -638,7 +638,8 @@ public sealed class Cluster : IAsyncDisposable
         const int SnapshotEveryEntries = 128;
         var following = _options.Tuning.Standby(new FollowOptions(_options.StandbyBytes)
         {
-            PayloadBytes = Math.Min(8 * 1024 * 1024, _options.MaxEntryBytes),
+            // A log's entries are written one at a time, so only large ones make up for a distant store's latency.
+            PayloadBytes = (int)Math.Clamp(_options.StandbyBytes / 4, 16 << 20, 32 << 20),
             SweepEvery = _options.ErasePeriod,
             Upkeep = logs.ReplicaOptions with
             {

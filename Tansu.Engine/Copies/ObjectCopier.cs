@@ -34,6 +34,9 @@ internal sealed class ObjectCopier(
     /// <summary>Receives the name of each object that is corrupt or missing in the source.</summary>
     public Action<string>? OnSourceDamage { get; init; }
 
+    /// <summary>A lower limit within <see cref="CopyOptions.Memory"/>, which leaves memory for other work.</summary>
+    public ByteBudget? Share { get; init; }
+
     /// <summary>The bytes that the target lacks.</summary>
     public Task<long> MeasureAsync(CancellationToken cancellationToken) => request.Patience.RunAsync(
         () => CompareAsync(cancellationToken)
@@ -111,6 +114,19 @@ internal sealed class ObjectCopier(
         await Lanes.ForEachAsync(portion, request.ParallelCopies, async one =>
         {
             var length = checked((int)Math.Max(1, Math.Max(one.InSource, one.InTarget)));
+            await (Share?.HoldAsync(length, token) ?? default);
+            try
+            {
+                await CopyInMemoryAsync(one, length);
+            }
+            finally
+            {
+                Share?.Release(length);
+            }
+        });
+
+        async Task CopyInMemoryAsync(Lengths one, int length)
+        {
             await request.Memory.HoldAsync(length, token);
             try
             {
@@ -128,7 +144,7 @@ internal sealed class ObjectCopier(
             {
                 request.Memory.Release(length);
             }
-        });
+        }
     }
 
     private static RestoreException Damaged(string name, string finding) => new(

@@ -18,6 +18,9 @@ public sealed partial class StandbyKeeper
     /// <summary>The time between two rounds. With snapshots, a busy log then costs under two writes a second.</summary>
     private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(600);
 
+    /// <summary>Overlapping rounds end after this time, so that other work gets its turn.</summary>
+    private static readonly TimeSpan MaxOverlap = TimeSpan.FromMinutes(1);
+
     /// <summary>
     /// The pause after a failed round. A follower that was overtaken leaves the standby alone as long.
     /// </summary>
@@ -157,7 +160,7 @@ public sealed partial class StandbyKeeper
         using var late = new CancellationTokenSource(grace, _options.TimeProvider);
         if (!Moved.IsCompleted && _users == 0 && (_isFollowing || _peers is not { Linked.Count: > 0 }))
         {
-            var flushing = CatchUpAsync(late.Token);
+            var flushing = CatchUpAsync(overlaps: false, late.Token);
             await flushing.Settled();
             if (!flushing.IsCompletedSuccessfully && !Moved.IsCompleted)
             {
@@ -202,7 +205,7 @@ public sealed partial class StandbyKeeper
             }
             else if (Moved.IsCompleted || await IsRoundDueAsync(stopping))
             {
-                await CatchUpAsync(stopping);
+                await CatchUpAsync(overlaps: true, stopping);
             }
             else
             {
@@ -225,11 +228,12 @@ public sealed partial class StandbyKeeper
     }
 
     /// <summary>Runs a round for work that cannot continue once the cluster has moved.</summary>
-    private async Task<StandbySession> RequireCurrentAsync() =>
-        await CatchUpAsync(_turn.Stopping) ?? throw new ClusterMovedException((await Moved).Role, Stores.Other.Name);
+    private async Task<StandbySession> RequireCurrentAsync(bool overlaps = false) =>
+        await CatchUpAsync(overlaps, _turn.Stopping)
+        ?? throw new ClusterMovedException((await Moved).Role, Stores.Other.Name);
 
     /// <summary>Runs a round; null if the cluster has moved. The caller has the turn.</summary>
-    private async Task<StandbySession?> CatchUpAsync(CancellationToken token)
+    private async Task<StandbySession?> CatchUpAsync(bool overlaps, CancellationToken token)
     {
         if (Moved.IsCompleted)
         {
@@ -240,9 +244,10 @@ public sealed partial class StandbyKeeper
         _progress.OnRoundBegun();
         var session = _session ??= await StandbySession.OpenAsync(
             _cluster, Stores, _following, _options.StoreTimeout, token);
+        var (begun, reachedMs) = (_options.TimeProvider.GetTimestamp(), nowMs);
         try
         {
-            if (!await session.Follower.CatchUpAsync(token))
+            if (!await session.Follower.KeepUpAsync(overlaps ? new(Period, MayContinue, OnCut) : null, token))
             {
                 Leave(StoreRole.Fenced, async late =>
                 {
@@ -252,8 +257,7 @@ public sealed partial class StandbyKeeper
                 return null;
             }
 
-            Audit.Followed = session;
-            _progress.OnRoundDone(nowMs);
+            OnCut(reachedMs);
             return session;
         }
         catch (Exception failure) when (failure is StoreRefusedException { IsDamage: false }
@@ -266,6 +270,16 @@ public sealed partial class StandbyKeeper
         finally
         {
             _progress.OnCut(session.Follower.Scope.Cut.CutMs);
+        }
+
+        bool MayContinue() => _claims == 0 && !Moved.IsCompleted && _links?.MayBeRelieved() != true
+            && _options.TimeProvider.GetElapsedTime(begun) < MaxOverlap;
+
+        void OnCut(long cutMs)
+        {
+            reachedMs = cutMs;
+            Audit.Followed = session;
+            _progress.OnRoundDone(cutMs);
         }
     }
 
@@ -290,7 +304,7 @@ public sealed partial class StandbyKeeper
         var begun = _options.TimeProvider.GetTimestamp();
         await (!_isFollowing || _progress.HasProblem || _users > 0 ? Task.CompletedTask : UseAsync(async () =>
         {
-            var ready = await WhenCurrentAsync(async session =>
+            var ready = await WhenCurrentAsync(overlaps: true, work: async session =>
             {
                 await session.Follower.SealAsync(isUrgent: false, stopping);
                 await session.Follower.ReleaseEntriesAsync(stopping);
@@ -330,10 +344,10 @@ public sealed partial class StandbyKeeper
     }
 
     /// <summary>Runs a round, and then more work in the same turn. Tries again while another broker follows.</summary>
-    private Task<StandbySession> WhenCurrentAsync(Func<StandbySession, Task> work) => RetryAsync(
+    private Task<StandbySession> WhenCurrentAsync(Func<StandbySession, Task> work, bool overlaps = false) => RetryAsync(
         () => _turn.TakeAsync(async () =>
         {
-            var session = await RequireCurrentAsync();
+            var session = await RequireCurrentAsync(overlaps);
             await work(session);
             return session;
         }));

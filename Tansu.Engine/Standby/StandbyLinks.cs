@@ -64,6 +64,9 @@ internal sealed class StandbyLinks(Peers peers, string standby)
     /// <summary>Makes another follower give way, since each of its entries would start this broker anew.</summary>
     public void Claim() => peers.Linked.ToList().ForEach(static peer => peer.Send(ClaimService, []));
 
+    /// <summary>Whether <see cref="FindFollowerAsync"/> is due, because another broker may take over.</summary>
+    public bool MayBeRelieved() => Volatile.Read(ref _claimant) is not null || peers.IsUnwell;
+
     /// <summary>Finds another broker that follows; null if this one has to. Of two, the lower id goes on.</summary>
     public async Task<StandbyStatus?> FindFollowerAsync(bool isFollowing)
     {

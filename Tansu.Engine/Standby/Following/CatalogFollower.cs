@@ -10,7 +10,7 @@ internal sealed class CatalogFollower(FollowScope scope)
 {
     protected override IEnumerable<CatalogEvent> Translate(
         EntryHead head, IReadOnlyList<CatalogEvent> events, PayloadPlan payload) =>
-        events.Select(happened => StandbyRules.catalogEvent(Target.Latest.State, happened)).OfType<CatalogEvent>();
+        events.Select(happened => StandbyRules.catalogEvent(Planned.State, happened)).OfType<CatalogEvent>();
 
     protected override Task<CatalogState> CarryAsync(
         Published<CatalogState> known, CancellationToken cancellationToken) =>

@@ -9,10 +9,10 @@ internal sealed record FollowOptions : CopyOptions
 {
     public FollowOptions(long memoryBytes) => Memory = new ByteBudget(memoryBytes);
 
-    /// <summary>The bytes of records in an entry of the standby, unless one entry of the source has more.</summary>
+    /// <summary>The upper limit of <see cref="FollowScope.PayloadBytes"/>.</summary>
     public int PayloadBytes { get; init; } = 4 * 1024 * 1024;
 
-    /// <summary>The same limit for the bytes of events.</summary>
+    /// <summary>The bytes of events in an entry, and in all unwritten entries before it.</summary>
     public int HeadBytes { get; init; } = 1024 * 1024;
 
     /// <summary>The clock, the distance of snapshots, and the length of the history. Null saves no snapshot.</summary>

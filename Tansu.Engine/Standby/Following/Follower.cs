@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
 
@@ -17,6 +18,9 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
     /// <summary>Two snapshots trim a log. More are needed if one fails.</summary>
     private const int MostSnapshots = 4;
 
+    /// <summary>The next round begins while each log still has this many entries to write.</summary>
+    private const int OverlappedEntries = 2;
+
     private const long SeenEveryMs = 30_000;
 
     /// <summary>The interval at which an idle follower checks for a promotion, if requests are billed.</summary>
@@ -27,6 +31,12 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
     private readonly CatalogFollower _catalog = new(scope);
     private readonly FollowGate _gate = new(scope);
     private SchemaFollower? _schemas;
+
+    /// <summary>The newest cut in the pipelines; null if they have none.</summary>
+    private StandbyCut? _plannedCut;
+
+    /// <summary>The shards that were still being written when overlapping rounds had to end.</summary>
+    private ILogFollower[] _interrupted = [];
     private bool _isAttached;
     private bool _wantsBases;
     private long _watchedAtMs;
@@ -57,13 +67,16 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
     /// <summary>Gives the standby all that was acknowledged before the call.</summary>
     /// <returns>False if the cluster has left the source, so that nothing was copied.</returns>
     /// <exception cref="RestoreException">The stores do not belong together, or the source is damaged.</exception>
-    public async Task<bool> CatchUpAsync(CancellationToken token)
+    public Task<bool> CatchUpAsync(CancellationToken token) => KeepUpAsync(overlap: null, token);
+
+    /// <summary>Like <see cref="CatchUpAsync"/>, and continues as long as rounds overlap.</summary>
+    public async Task<bool> KeepUpAsync(RoundOverlap? overlap, CancellationToken token)
     {
         for (var tries = 0; ; tries++)
         {
             try
             {
-                await RunRoundAsync(token);
+                await RunRoundsAsync(overlap, token);
                 return _isAttached;
             }
             catch (Exception gone) when (gone is MissingException
@@ -76,8 +89,9 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         }
     }
 
-    private Task RunRoundAsync(CancellationToken token) => DetachOnFailureAsync(async () =>
+    private Task RunRoundsAsync(RoundOverlap? overlap, CancellationToken token) => DetachOnFailureAsync(async () =>
     {
+        _interrupted = [];
         while (true)
         {
             _isAttached = _isAttached || await AttachAsync(token);
@@ -87,19 +101,45 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
             }
 
             await WriteBasesAsync(token);
-            var momentMs = scope.Options.NowMs;
+            var (momentMs, begun) = (scope.Options.NowMs, scope.Options.TimeProvider.GetTimestamp());
             await TakeCutAsync(momentMs, token);
-            if (!Target.LacksLogsOf(_catalog.Preview))
+            if (Target.LacksLogsOf(_catalog.Preview))
             {
-                await CommitAsync(momentMs, _isFinishing || Target.Catalog.Note!.Cut.IsEmpty ? _catalog : null, token);
-                return;
+                // The standby's catalog names a log before that has an entry, so a promotion finds every log.
+                _catalog.Flush(token);
+                await DrainAsync();
+                _isAttached = false;
+                continue;
             }
 
-            // The standby's catalog names a log before that has an entry, so a promotion finds every log.
-            await _catalog.FlushAsync(scope.Cut, token);
-            _isAttached = false;
+            var needsCatalog = _isFinishing || (_plannedCut is null && Target.Catalog.Note!.Cut.IsEmpty);
+            await PlanCutAsync(momentMs, needsCatalog ? _catalog : null, overlap, token);
+            if (overlap is null || !await AwaitOverlapAsync(overlap, begun))
+            {
+                await FinishCutAsync();
+                return;
+            }
         }
     });
+
+    /// <summary>Waits until the next round is due. Returns whether it begins before this one is written.</summary>
+    private async Task<bool> AwaitOverlapAsync(RoundOverlap overlap, long begun)
+    {
+        var (written, clock) = (scope.CutEntry.Written, scope.Options.TimeProvider);
+        if (overlap.Period - clock.GetElapsedTime(begun) is { Ticks: > 0 } rest)
+        {
+            await written.WaitAsync(rest, clock).Settled();
+        }
+
+        await Task.WhenAll(All.Select(static log => log.Pipeline.WaitAsync(OverlappedEntries)));
+        if (!written.IsCompleted && overlap.MayContinue())
+        {
+            return true;
+        }
+
+        _interrupted = [.. Shards.Where(static shard => !shard.Pipeline.Last.Written.IsCompleted)];
+        return false;
+    }
 
     /// <summary>Like <see cref="CatchUpAsync"/>, for a source whose logs a switchover has closed.</summary>
     public Task<bool> CopyRestAsync(CancellationToken token)
@@ -143,11 +183,13 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
     /// <summary>Writes the entries after which a quiet standby saves the snapshots that trimming needs.</summary>
     public Task ReleaseEntriesAsync(CancellationToken token) => DetachOnFailureAsync(async () =>
     {
-        foreach (var log in All)
+        // A busy shard reaches its regular snapshots, and waiting for one here would add to the lag.
+        foreach (var log in All.Except(_interrupted))
         {
             for (var saved = 0; saved < MostSnapshots && await log.Upkeep!.WantsEntryAsync(); saved++)
             {
-                await CommitAsync(scope.Cut.CutMs, log, token);
+                await PlanCutAsync(scope.Cut.CutMs, log, overlap: null, token);
+                await FinishCutAsync();
             }
         }
     });
@@ -161,6 +203,7 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         catch
         {
             _isAttached = false;
+            await SettleAsync();
             throw;
         }
     }
@@ -243,6 +286,7 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         var untilMs = All.Select(static log => Math.Max(log.Source.End.TimeMs, log.Position.TimeMs))
             .Append(momentMs).Max();
         await LookAsync(token);
+        scope.BusyShards = Shards.Count(static shard => shard.Position.Entry < shard.Source.End.Entry);
         await Task.WhenAll(All.Select(log => log.TakeAsync(log.Source.End.Entry, untilMs, token)));
 
         // A look at a shard delays its next commit, and only the ends of transactions need a second one.
@@ -293,22 +337,64 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         }
     }
 
-    /// <summary>Writes all that waits. The last entry names the cut, so one busy log needs one write.</summary>
-    private async Task CommitAsync(long momentMs, ILogFollower? last, CancellationToken token)
+    /// <summary>Begins to write all that waits. The last entry names the cut, so a busy log needs one write.</summary>
+    private async Task PlanCutAsync(long momentMs, ILogFollower? last, RoundOverlap? overlap, CancellationToken token)
     {
-        var waiting = Array.FindAll(All, static log => log.WaitingBytes > 0);
-        var isNamed = Target.EndsAsCut(0).CutEntries.SequenceEqual(scope.Cut.CutEntries);
+        var logs = All;
+        var waiting = Array.FindAll(logs, static log => log.WaitingBytes > 0);
+        var isNamed = PlannedEnds().SequenceEqual((_plannedCut ?? scope.Cut).CutEntries);
         last ??= waiting.MinBy(static log => log.WaitingBytes) ?? (isNamed ? null : _catalog);
-        if (last is not null)
+        if (last is null)
         {
-            await RequireKeptAsync(token);
-            await Task.WhenAll(waiting.Where(log => log != last).Select(log => log.FlushAsync(scope.Cut, token)));
-            var cut = Target.EndsAsCut(momentMs, last.Target);
-            await last.FlushAsync(cut, token);
-            scope.Cut = cut;
-            _watchedAtMs = scope.Options.NowMs;
+            return;
         }
 
+        await RequireKeptAsync(token);
+        foreach (var log in waiting.Where(log => log != last))
+        {
+            log.Flush(token);
+        }
+
+        var ends = PlannedEnds();
+        ends[last.Target.Place]++;
+        var cut = _plannedCut = new StandbyCut(ends, momentMs);
+        last.FlushCut(cut, Array.ConvertAll(logs, static log => log.Pipeline.Last), OnWritten, token);
+        scope.CutEntry = last.Pipeline.Last;
+
+        // All logs end at the cut here, because later entries wait for this one.
+        void OnWritten()
+        {
+            scope.Cut = cut;
+            _watchedAtMs = scope.Options.NowMs;
+            Array.ForEach(logs, static log => log.Upkeep?.OnCut());
+            overlap?.OnCut(momentMs);
+        }
+    }
+
+    private long[] PlannedEnds()
+    {
+        var ends = Target.EndsAsCut(0).CutEntries;
+        Array.ForEach(All, log => ends[log.Target.Place] = log.PlannedEnd);
+        return ends;
+    }
+
+    /// <summary>Waits for the planned cut. The standby may have had it already, from another follower.</summary>
+    private async Task FinishCutAsync()
+    {
+        await DrainAsync();
         Array.ForEach(All, static log => log.Upkeep?.OnCut());
+    }
+
+    private async Task DrainAsync()
+    {
+        await Task.WhenAll(All.Select(static log => log.Pipeline.Last.Written));
+        await SettleAsync();
+    }
+
+    private async Task SettleAsync()
+    {
+        await Task.WhenAll(All.Select(static log => log.SettleAsync()));
+        scope.CutEntry = EntryProgress.Done;
+        _plannedCut = null;
     }
 }

@@ -1,24 +1,10 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Restoring;
 using Tansu.Log;
 
 namespace Tansu.Engine.Standby;
-
-/// <summary>The two stores of a follower, and the newest cut that it knows in the standby.</summary>
-internal sealed class FollowScope(TrackedStore source, TrackedStore target, FollowOptions options)
-{
-    public TrackedStore Source => source;
-
-    public TrackedStore Target => target;
-
-    public FollowOptions Options => options;
-
-    public StandbyCut Cut { get; set; } = StandbyCut.Nothing;
-
-    /// <summary>The location of a writable source; null if the caller has ruled out that it is a copy.</summary>
-    public StorePlace? SourcePlace { get; init; }
-}
 
 /// <summary>Gives one log of the standby the events of the source, many entries in one.</summary>
 internal interface ILogFollower
@@ -32,6 +18,12 @@ internal interface ILogFollower
 
     /// <summary>The bytes that have been taken and wait for their entry; 0 if there is nothing to write.</summary>
     long WaitingBytes { get; }
+
+    /// <summary>The entries that are being written.</summary>
+    EntryPipeline Pipeline { get; }
+
+    /// <summary>The end of the standby's log once those entries are written.</summary>
+    long PlannedEnd { get; }
 
     /// <summary>Whether the source has trimmed, deleted or damaged what is due, so that a base comes next.</summary>
     bool IsStuck { get; }
@@ -54,11 +46,17 @@ internal interface ILogFollower
     /// <summary>Gives the standby's log the source's whole state, whose objects must be there.</summary>
     Task WriteBaseAsync(CancellationToken cancellationToken);
 
-    /// <summary>Takes entries up to a number and a time. Writes them, except for the last portion.</summary>
+    /// <summary>Takes entries up to a number and a time. Begins to write them, except for the last portion.</summary>
     Task TakeAsync(long lastEntry, long lastTimeMs, CancellationToken cancellationToken);
 
-    /// <summary>Writes an entry with all that waits, which may be nothing.</summary>
-    Task FlushAsync(StandbyCut cut, CancellationToken cancellationToken);
+    /// <summary>Begins to write an entry with all that waits, which may be nothing.</summary>
+    void Flush(CancellationToken token);
+
+    /// <summary>Does the same for the entry that names a cut, which follows the cut's entries in other logs.</summary>
+    void FlushCut(StandbyCut cut, EntryProgress[] others, Action onWritten, CancellationToken token);
+
+    /// <summary>Waits until no request is in flight, and empties the pipeline. Never fails.</summary>
+    Task SettleAsync();
 }
 
 /// <inheritdoc cref="ILogFollower"/>
@@ -69,6 +67,11 @@ internal abstract class LogFollower<TState, TEvent>(
     /// <summary>An idle log records its position after so many timelines, before the source forgets them.</summary>
     private const int MaxUnnotedTimelines = Lineages.MaxTimelines / 8;
 
+    /// <summary>Each planned entry keeps a state in memory.</summary>
+    private const int MaxPlannedEntries = 32;
+
+    private EntryPipeline? _pipeline;
+    private Published<TState>? _afterPlanned;
     private List<TEvent> _events = [];
     private PayloadPlan _payload = new();
     private long _headBytes;
@@ -103,8 +106,15 @@ internal abstract class LogFollower<TState, TEvent>(
 
     public long WaitingBytes => _events.Count > 0 ? _headBytes + _payload.Length : IsNoteDue ? 1 : 0;
 
+    public EntryPipeline Pipeline => _pipeline ??= new(source.Log, scope.Options, NoteFailure);
+
+    public long PlannedEnd => Planned.EntryNumber;
+
     /// <summary>The state that the standby has once the waiting events are written.</summary>
-    public TState Preview => target.After(_events, Position.TimeMs).State;
+    public TState Preview => target.After(Planned, _events, Position.TimeMs).State;
+
+    /// <summary>The state that precedes the waiting events.</summary>
+    protected Published<TState> Planned => _afterPlanned ?? target.Latest;
 
     protected FollowScope Scope => scope;
 
@@ -166,7 +176,8 @@ internal abstract class LogFollower<TState, TEvent>(
         Position = note.Followed;
         _takenId = known.CommitId;
         _wantsBase = false;
-        OnNoted();
+        _taken = Lineages.ofPosition(target.Position);
+        _hasNoted = true;
         Upkeep?.OnAppended(headBytes: 0, hasPayload: true);
         Upkeep?.WantSnapshot();
     }
@@ -193,10 +204,11 @@ internal abstract class LogFollower<TState, TEvent>(
                 }
 
                 if (_events.Count > 0 && (_headBytes + head.Head.Length > scope.Options.HeadBytes
-                    || _payload.Length + head.PayloadLength > scope.Options.PayloadBytes
+                    || _payload.Length + head.PayloadLength > scope.PayloadBytes
                     || NeedsOwnTime(entry.Events)))
                 {
-                    await FlushAsync(scope.Cut, cancellationToken);
+                    Flush(cancellationToken);
+                    await Pipeline.WaitAsync(MaxPlannedEntries);
                 }
 
                 _events.AddRange(Translate(head, entry.Events, _payload));
@@ -208,20 +220,17 @@ internal abstract class LogFollower<TState, TEvent>(
         }
     });
 
-    public Task FlushAsync(StandbyCut cut, CancellationToken cancellationToken) => GuardAsync(async () =>
+    public void Flush(CancellationToken token) => Plan(cut: null, [scope.CutEntry], onWritten: null, token);
+
+    public void FlushCut(StandbyCut cut, EntryProgress[] others, Action onWritten, CancellationToken token) =>
+        Plan(cut, others, onWritten, token);
+
+    public async Task SettleAsync()
     {
-        var note = NoteOf(StoreRole.Following) with { Cut = cut };
-        var after = target.After(_events, Position.TimeMs) with { Note = note };
-        await PrepareAsync(_events, after, cancellationToken);
-        await _payload.CopyAsync(
-            source.Log,
-            scope.Options,
-            bytes => target.AppendAsync(after, _events, bytes, cancellationToken),
-            cancellationToken);
-        Upkeep?.OnAppended((int)_headBytes, _payload.Length > 0);
-        (_events, _payload, _headBytes) = ([], new(), 0);
-        OnNoted();
-    });
+        await Pipeline.Last.Written.Settled();
+        _pipeline = null;
+        _afterPlanned = null;
+    }
 
     /// <summary>Returns the standby's events for an entry of the source, and plans their payload.</summary>
     protected abstract IEnumerable<TEvent> Translate(EntryHead head, IReadOnlyList<TEvent> events, PayloadPlan payload);
@@ -236,26 +245,54 @@ internal abstract class LogFollower<TState, TEvent>(
     protected abstract long OldestEntry(TState state);
 
     /// <summary>Copies the objects that events refer to, before their entry is written.</summary>
-    protected virtual Task PrepareAsync(List<TEvent> events, Published<TState> after, CancellationToken token) =>
+    protected virtual Task PrepareAsync(
+        List<TEvent> events, TState before, Published<TState> after, bool isOverlapped, CancellationToken token) =>
         Task.CompletedTask;
 
-    private void OnNoted()
+    /// <summary>Makes an entry of the waiting events.</summary>
+    private void Plan(StandbyCut? cut, EntryProgress[] others, Action? onWritten, CancellationToken token)
     {
-        _taken = Lineages.ofPosition(target.Position);
-        _hasNoted = true;
+        var (events, headBytes, before) = (_events, _headBytes, Planned);
+        var note = NoteOf(StoreRole.Following);
+        var after = target.After(before, events, Position.TimeMs);
+        var isOverlapped = !Pipeline.Last.Written.IsCompleted;
+        Pipeline.Add(new(_payload, headBytes, CopyAsync, AppendAsync), others, scope.PayloadShareBytes, token);
+        _afterPlanned = after;
+        _taken = Lineages.ofPosition(Lineages.tip(_taken));
+        (_events, _payload, _headBytes) = ([], new(), 0);
+
+        Task CopyAsync() => PrepareAsync(events, before.State, after, isOverlapped, token);
+
+        async Task AppendAsync(ReadOnlyMemory<byte> payload)
+        {
+            var noted = after with { Note = note with { Cut = cut ?? scope.Cut } };
+            await target.AppendAsync(noted, events, payload, token);
+            Upkeep?.OnAppended((int)headBytes, !payload.IsEmpty);
+            _hasNoted = true;
+            onWritten?.Invoke();
+        }
     }
 
     /// <summary>Notes that a base is needed if the source has trimmed, deleted or damaged what is due.</summary>
+    private void NoteFailure(Exception failure)
+    {
+        if (failure is MissingException or RestoreException or StoreRefusedException { IsDamage: true })
+        {
+            _stuckAt = target.End.Entry;
+        }
+    }
+
+    /// <summary>Notes a failure to take entries, unless an earlier entry fails too.</summary>
     private async Task GuardAsync(Func<Task> work)
     {
         try
         {
             await work();
         }
-        catch (Exception failure) when (failure is MissingException or RestoreException
-            or StoreRefusedException { IsDamage: true })
+        catch (Exception failure)
         {
-            _stuckAt = target.End.Entry;
+            await Pipeline.Last.Written;
+            NoteFailure(failure);
             throw;
         }
     }

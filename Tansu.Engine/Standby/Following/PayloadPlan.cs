@@ -51,11 +51,11 @@ internal sealed class PayloadPlan
         {
             using var block = new NativeBlock(Length);
             var bytes = block.Memory;
-            await Lanes.ForEachAsync(_ranges, ParallelReads, async range =>
-            {
-                bytes.Span[range.At + range.Length] = 0;
-                await source.ReadPayloadAsync(range.Entry, range.From, bytes.Slice(range.At, range.Length), token);
-            });
+            _ranges.ForEach(range => bytes.Span[range.At + range.Length] = 0);
+            var (filled, _) = await SmallPayloads.ReadAsync(
+                source, _ranges, range => new(range.Entry, range.From, bytes.Slice(range.At, range.Length)), token);
+            await Lanes.ForEachAsync(_ranges.Except(filled), ParallelReads, async range =>
+                await source.ReadPayloadAsync(range.Entry, range.From, bytes.Slice(range.At, range.Length), token));
             foreach (var piece in _pieces)
             {
                 if (piece.Check(bytes) is { } finding)

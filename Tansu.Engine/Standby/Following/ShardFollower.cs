@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using Microsoft.FSharp.Collections;
+using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
@@ -111,7 +112,7 @@ internal sealed class ShardFollower(int index, FollowScope scope)
             }
             else if (happened.IsGarbageForgotten || happened.IsLedgerChanged || happened.IsObjectsCollected)
             {
-                _deletingEntry = Target.End.Entry + 1;
+                _deletingEntry = Planned.EntryNumber + 1;
             }
 
             _openOffsets = StandbyRules.openOffsets(_openOffsets, happened);
@@ -124,9 +125,13 @@ internal sealed class ShardFollower(int index, FollowScope scope)
         !_openOffsets.IsEmpty && events.Any(happened => StandbyRules.supersedes(_openOffsets, happened));
 
     protected override Task PrepareAsync(
-        List<ShardEvent> events, Published<ShardState> after, CancellationToken token) =>
-        NewObjects.referenced(events, Target.Latest.State) is { Length: > 0 } names
-            ? CopierOf(StandbyRules.touched(events, after.State))
+        List<ShardEvent> events,
+        ShardState before,
+        Published<ShardState> after,
+        bool isOverlapped,
+        CancellationToken token) =>
+        NewObjects.referenced(events, before) is { Length: > 0 } names
+            ? CopierOf(StandbyRules.touched(events, after.State), isOverlapped ? Scope.ObjectShare : null)
                 .CopyNamedAsync(names, after.TimeMs - NewObjectMs, token)
             : Task.CompletedTask;
 
@@ -140,7 +145,7 @@ internal sealed class ShardFollower(int index, FollowScope scope)
         {
             var from = chunks.Min(static chunk => chunk.Position);
             var length = chunks.Max(static chunk => chunk.Position + chunk.Length) - from;
-            await (payload.Length + length > Scope.Options.PayloadBytes ? WriteAsync() : Task.CompletedTask);
+            await (payload.Length + length > Scope.PayloadBytes ? WriteAsync() : Task.CompletedTask);
             var shift = payload.Add(chunks.Key, from, length);
             places[chunks.Key] = (ChunkSource.NewInlineEntry(Target.End.Entry + 1), shift);
             chunks.ToList().ForEach(chunk => payload.Expect(chunk, shift));
@@ -168,13 +173,14 @@ internal sealed class ShardFollower(int index, FollowScope scope)
 
     protected override long OldestEntry(ShardState state) => Shard.oldestEntry(state);
 
-    private ObjectCopier CopierOf(ShardState state) => new(
+    private ObjectCopier CopierOf(ShardState state, ByteBudget? share = null) => new(
         new RecordsReader(index, Source.Log, Scope.Source.Blobs, new RecordCache(0), 0),
         state,
         Scope.Source.Blobs,
         Scope.Target.Blobs,
         Scope.Options)
     {
+        Share = share,
         OnSourceDamage = name => Suspects[name] = true,
     };
 }

@@ -121,10 +121,13 @@ internal sealed class TrackedLog<TState, TEvent>(PastLog<TState, TEvent> past) :
         TryAppendAsync(After([], timeMs) with { Note = note }, [], default, cancellationToken);
 
     /// <summary>The state after one more entry with these events.</summary>
-    public Published<TState> After(List<TEvent> events, long timeMs)
+    public Published<TState> After(List<TEvent> events, long timeMs) => After(Latest, events, timeMs);
+
+    /// <summary>The same for an entry that follows a state which is not written yet.</summary>
+    public Published<TState> After(Published<TState> before, List<TEvent> events, long timeMs)
     {
-        var context = new EntryContext(Latest.EntryNumber + 1, Math.Max(timeMs, Latest.TimeMs));
-        return new(past.Evolve(Latest.State, events, context), context.EntryNumber, context.TimeMs);
+        var context = new EntryContext(before.EntryNumber + 1, Math.Max(timeMs, before.TimeMs));
+        return new(past.Evolve(before.State, events, context), context.EntryNumber, context.TimeMs);
     }
 
     /// <summary>Appends the entry that leads to a state with a note. Without events it has the whole state.</summary>

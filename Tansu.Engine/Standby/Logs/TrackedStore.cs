@@ -97,11 +97,11 @@ internal sealed class TrackedStore
     /// <summary>Makes a note for the other store, which names this one.</summary>
     public StandbyNote NoteForOther(StoreRole role) => new(role, Identity.StoreId, Url);
 
-    /// <summary>The ends of all logs as a cut, with one more entry of a log if that is given.</summary>
-    public StandbyCut EndsAsCut(long timeMs, TrackedLog? growing = null)
+    /// <summary>The ends of all logs as a cut.</summary>
+    public StandbyCut EndsAsCut(long timeMs)
     {
         var entries = new long[FirstShardPlace + Shards.Count];
-        Array.ForEach(All, log => entries[log.Place] = log.End.Entry + (log == growing ? 1 : 0));
+        Array.ForEach(All, log => entries[log.Place] = log.End.Entry);
         return new StandbyCut(entries, timeMs);
     }
 
