@@ -9,6 +9,7 @@ let tests =
         Parking.tests
         Layouts.tests
         Gathering.tests
+        Loops.tests
         Starting.tests
         Objects.tests
         LostUploads.tests

@@ -449,6 +449,7 @@ let tests =
         Backups.tests
         Timelines.tests
         Standbys.tests
+        Pipelines.tests
         SeveralFollowers.tests
         Repairs.tests
         Archives.tests

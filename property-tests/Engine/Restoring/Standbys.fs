@@ -120,6 +120,40 @@ let tests =
         testCase "so it has in a directory" (Histories.forSeeds 1 (live true 80))
         |> Tier.all
 
+        following "rounds that overlap reach each cut before a later entry" (fun world source produce ->
+            withFollower world source (fun follower ->
+                let overlaps, cuts = ref 0, ResizeArray()
+
+                let writeMore () =
+                    source.Create($"topic-{Guid.NewGuid()}", 1, [])
+
+                    for length in [ 900; 3000; 900; 900 ] do
+                        produce (String('x', length))
+
+                let mayContinue () =
+                    writeMore ()
+                    overlaps.Value <- overlaps.Value + 1
+                    overlaps.Value < 5
+
+                let onCut cutMs =
+                    cuts.Add cutMs
+                    Expect.equal follower.Scope.Target.NotedCut (follower.Scope.Target.EndsAsCut cutMs) "the ends"
+
+                let overlap =
+                    RoundOverlap(TimeSpan.Zero, (fun () -> mayContinue ()), (fun cutMs -> onCut cutMs))
+
+                Waiting.until "rounds overlap" (fun () ->
+                    writeMore ()
+                    finish (follower.KeepUpAsync(overlap, none))
+                    overlaps.Value >= 5)
+
+                Expect.isGreaterThanOrEqual cuts.Count 5 "cuts"
+                Expect.isAscending cuts "their times"
+                finish (follower.CatchUpAsync none))
+
+            Expect.isEmpty (check world "standby") "findings"
+            expectAt world None (restoredViews source) "copy")
+
         following "a deletion that was copied can be undone there" (fun world source produce ->
             produce "second"
             follow world source
