@@ -69,7 +69,7 @@ public static class BrokerCommand
         var heapBytes = MemoryLimit.Apply(
             options.Get(BrokerFlags.MemoryLimit) ?? 0, options.Get(BrokerFlags.CompactionMemory) ?? -1);
         using var outOfMemory = new OutOfMemoryExit(heapBytes);
-        var memory = MemoryPlan.For(options, heapBytes);
+        var memory = MemoryPlan.For(options, heapBytes, Environment.ProcessorCount);
         var hosts = options.Listeners
             .Where(listener => listener.Encrypts || options.EncryptsHttp)
             .Select(static listener => listener.Told.Host);

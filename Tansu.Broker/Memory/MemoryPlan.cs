@@ -1,4 +1,5 @@
 using Tansu.CommandLine;
+using Tansu.Engine.Compaction;
 
 namespace Tansu.Broker.Memory;
 
@@ -30,6 +31,11 @@ internal sealed record MemoryPlan
     /// <summary>The memory of one partition in a fetch session.</summary>
     private const long SessionPartitionBytes = 256;
 
+    /// <summary>The heap and the cores for each multiple of the usual cache, merge jobs and table memory.</summary>
+    private const long HeapBytesPerScale = 2048 * MiB;
+    private const int CoresPerScale = 4;
+    private const int MaxScale = 8;
+
     /// <summary>The states of all logs.</summary>
     public required long StateBytes { get; init; }
 
@@ -44,6 +50,9 @@ internal sealed record MemoryPlan
 
     /// <summary>Compaction (<c>--compaction-memory</c>). The records that it merges are outside of the heap.</summary>
     public required long CompactionBytes { get; init; }
+
+    /// <summary>The most merge jobs at a time.</summary>
+    public required int MergeJobs { get; init; }
 
     /// <summary>
     /// Records on their way to the standby (<c>--standby-store</c>), in place of some that are read ahead.
@@ -93,8 +102,9 @@ internal sealed record MemoryPlan
     public required int MaxConnections { get; init; }
 
     /// <summary>Divides a heap of this size. Options of the operator come first.</summary>
-    public static MemoryPlan For(BrokerOptions options, long heapBytes)
+    public static MemoryPlan For(BrokerOptions options, long heapBytes, int cores = 1)
     {
+        var scale = (int)Math.Clamp(Math.Min(heapBytes / HeapBytesPerScale, cores / CoresPerScale), 1, MaxScale);
         var largeRequestBytes = Math.Min(512 * MiB, heapBytes / 4);
         var connectionBytes = ConnectionBytes + (options.HasCertificate ? TlsConnectionBytes : 0);
 
@@ -102,21 +112,26 @@ internal sealed record MemoryPlan
         var copies = options.Has(BrokerFlags.StandbyStore) ? 2 : 1;
 
         // Consumers must find the last two commits in the cache.
-        var store = options.Get(BrokerFlags.StorageEngine);
-        var isObjectStore = store.StartsWith("s3:", StringComparison.Ordinal)
-            || store.StartsWith("azure:", StringComparison.Ordinal);
-        var cacheBytes = Math.Min(64 * MiB, heapBytes / (isObjectStore ? 8 : 20));
+        var isObjectStore = IsObjectStore(options.Get(BrokerFlags.StorageEngine));
+        var cacheBytes = Math.Min(64 * MiB * scale, heapBytes / (isObjectStore ? 8 : 20));
+
+        // A distant bucket needs large entries beside the objects in flight. A switchover swaps the two stores.
+        var hasBucket = isObjectStore || IsObjectStore(options.Get(BrokerFlags.StandbyStore));
+        var standbyBytes = !hasBucket || heapBytes < 128 * MiB ? heapBytes / 16
+            : heapBytes < 768 * MiB ? (heapBytes / 16) + (24 * MiB)
+            : 128 * MiB;
         return new MemoryPlan
         {
             StateBytes = heapBytes / 8 * 3 / copies,
             EntryBatches = (int)Math.Min(65_536, heapBytes / 32 / 1024),
             CacheBytes = options.Get(BrokerFlags.CacheBytes) ?? cacheBytes,
             ReadAheadBytes = Math.Min(256 * MiB, heapBytes / 8 / copies),
-            StandbyBytes = Math.Min(128 * MiB, heapBytes / 16) * (copies - 1),
+            StandbyBytes = Math.Min(128 * MiB, standbyBytes) * (copies - 1),
             CompactionBytes = options.Get(BrokerFlags.CompactionMemory)
                 ?? Math.Min(UsualCompactionBytes, heapBytes / 8),
+            MergeJobs = CompactorOptions.UsualMergeJobs * scale,
             MemoryStoreBytes = heapBytes / 2,
-            LakeBytes = Math.Min(Math.Clamp(heapBytes / 8, 64 * MiB, 128 * MiB), heapBytes / 4),
+            LakeBytes = Math.Min(Math.Clamp(heapBytes / 8, 64 * MiB, 128 * MiB * scale), heapBytes / 4),
             SmallRequestBytes = Math.Min(128 * MiB, heapBytes / 16),
             BeginningBytes = Math.Min(32 * MiB, heapBytes / 32),
             LargeRequestBytes = largeRequestBytes,
@@ -133,4 +148,7 @@ internal sealed record MemoryPlan
                 ?? (int)Math.Min(UsualConnections, heapBytes / 4 / connectionBytes),
         };
     }
+
+    private static bool IsObjectStore(string? url) => url is not null
+        && (url.StartsWith("s3:", StringComparison.Ordinal) || url.StartsWith("azure:", StringComparison.Ordinal));
 }

@@ -61,6 +61,7 @@ internal static class BrokerWiring
             // A segment has half of this memory, and must fit into the working room of a small disk.
             CompactionMemoryBytes = Math.Min(
                 memory.CompactionBytes, Math.Max(1 << 20, disk?.WorkingBytes ?? long.MaxValue)),
+            MergeJobs = memory.MergeJobs,
             WorkBytes = memory.WorkBytes,
             StandbyBytes = memory.StandbyBytes,
             LakeMemoryBytes = memory.LakeBytes,

@@ -490,7 +490,7 @@ let CacheBytes =
         memory
         "--cache-bytes"
         (Kind.optional (Kind.bytes 0L 1099511627776L))
-        (Unset "64MiB, scaled down if the memory limit is below 1408MiB (640MiB for s3 and azure)")
+        (Unset "64MiB; less below a memory limit of 1408MiB (640MiB for s3 and azure), more on large machines")
         "The size of the record cache, which serves fetches without reading the store."
 
 let CompactionMemory =

@@ -122,6 +122,9 @@ public sealed record ClusterOptions : CommonOptions
     /// <summary>The most memory that compaction may use (<c>--compaction-memory</c>), in bytes.</summary>
     public long CompactionMemoryBytes { get; init; } = 32 * 1024 * 1024;
 
+    /// <summary>The most merge jobs at a time. Three share twice <see cref="CompactionMemoryBytes"/>.</summary>
+    public int MergeJobs { get; init; } = Compaction.CompactorOptions.UsualMergeJobs;
+
     /// <summary>
     /// Time for which an object stays in the store after the last reference to it has gone (<c>--gc-grace</c>).
     /// </summary>

@@ -46,7 +46,9 @@ internal sealed class ShardOpener(
         minCleanableDirtyRatio: 1,
         keptFrom: default);
 
-    private readonly MergeMemory _mergeMemory = new(options.CompactionMemoryBytes * 2);
+    private readonly MergeMemory _mergeMemory =
+        new(options.CompactionMemoryBytes * 2 * options.MergeJobs / CompactorOptions.UsualMergeJobs);
+
     private readonly RecentCopies _copies = new();
     private readonly ShardSettings _settings =
         new(options.ProducerIdExpirationMs, options.Groups, options.Transactions);
@@ -126,6 +128,7 @@ internal sealed class ShardOpener(
         {
             MemoryBytes = options.CompactionMemoryBytes,
             MergeMemory = _mergeMemory,
+            MergeJobs = options.MergeJobs,
             Disk = options.Disk,
             Copies = _copies,
             HasDataStore = store.Data is not null,

@@ -6,6 +6,12 @@ namespace Tansu.Engine.Compaction;
 /// <summary>Settings of a compactor.</summary>
 public sealed record CompactorOptions
 {
+    /// <summary>The number of merge jobs that every broker has memory for.</summary>
+    public const int UsualMergeJobs = 3;
+
+    /// <summary>The most merge jobs that a pass runs on this broker at a time.</summary>
+    public int MergeJobs { get; init; } = UsualMergeJobs;
+
     /// <summary>
     /// The most memory that a pass may use (<c>--compaction-memory</c>), in bytes. Half of it is for records to merge
     /// or for the keys of a partition, a quarter for records to write.

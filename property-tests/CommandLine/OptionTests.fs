@@ -209,6 +209,16 @@ let private everySetting =
             Expect.equal cluster.CacheBytes memory.CacheBytes "cache"
             Expect.equal cluster.CompactionMemoryBytes memory.CompactionBytes "compaction"
 
+        testCase "the cache, merge jobs and tables grow only with both memory and cores"
+        <| fun () ->
+            for heapGiB, cores, scale in [ 64L, 2, 1; 3L, 64, 1; 4L, 8, 2; 64L, 16, 4; 512L, 128, 8 ] do
+                let plan = Tansu.Broker.Memory.MemoryPlan.For(defaults, heapGiB <<< 30, cores)
+
+                let found =
+                    int (plan.CacheBytes >>> 20), plan.MergeJobs, int (plan.LakeBytes >>> 20)
+
+                Expect.equal found (64 * scale, 3 * scale, 128 * scale) $"{heapGiB} GiB, {cores} cores"
+
         testCase "the rack comes from its flag, from BROKER_RACK, or from Fly's region"
         <| fun () ->
             let rack flags variables =

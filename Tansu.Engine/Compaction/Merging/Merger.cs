@@ -9,9 +9,6 @@ namespace Tansu.Engine.Compaction;
 internal sealed class Merger(
     MergeMemory memory, Pace pace, CompactorOptions options, Func<IReadOnlyList<IMergeHelper>>? helpers)
 {
-    /// <summary>The most jobs that a pass gives to one broker at a time.</summary>
-    private const int JobsPerBroker = 3;
-
     /// <summary>The most jobs whose segments are written, and whose commit is under way.</summary>
     private const int MostCommits = 8;
 
@@ -20,7 +17,7 @@ internal sealed class Merger(
 
     private TimeSpan _lastJobTook;
 
-    /// <summary>The memory for the reads of a job beside others. Three such jobs fill the broker's memory.</summary>
+    /// <summary>The memory for the reads of a job beside others. Three such jobs fill the usual memory.</summary>
     private long HurriedReadBytes => options.MemoryBytes / 6;
 
     /// <summary>Writes the segments of another broker's job. The result is empty if the job was not done.</summary>
@@ -160,9 +157,9 @@ internal sealed class Merger(
             }
 
             var readBytes = pace.IsHurried ? HurriedReadBytes : options.MemoryBytes;
-            var helper = pace.IsHurried ? queue.LeastBusyHelper(JobsPerBroker) : null;
+            var helper = pace.IsHurried ? queue.LeastBusyHelper(CompactorOptions.UsualMergeJobs) : null;
             var begun = options.TimeProvider.GetTimestamp();
-            var isOwnTurn = queue.RunningAt(null) < (helper is null ? JobsPerBroker : queue.RunningAt(helper));
+            var isOwnTurn = queue.RunningAt(null) < (helper is null ? options.MergeJobs : queue.RunningAt(helper));
             if (isOwnTurn && memory.TryHold(job.Bytes + readBytes))
             {
                 queue.Start(helper: null, begun, MergeHereAsync(job, readBytes));
