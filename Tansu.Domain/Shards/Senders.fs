@@ -29,7 +29,7 @@ type CommandSender = {
     OfMember: string | null
     /// The producer id, if the command is a step of a transaction.
     OfProducer: int64
-    /// That step.
+    /// The step that the command takes, if any.
     SentStep: TransactionSteps
 }
 

@@ -31,7 +31,7 @@ internal sealed class FollowScope(TrackedStore source, TrackedStore target, Foll
     /// <summary>The half of the memory that objects may take while they are copied ahead of their entries.</summary>
     public ByteBudget ObjectShare { get; } = new(Math.Max(1, options.Memory.LimitBytes / 2));
 
-    /// <summary>One shard's part of the other half.</summary>
+    /// <summary>A busy shard's part of the other half.</summary>
     public long PayloadShareBytes => options.Memory.LimitBytes / 2 / Math.Max(1, BusyShards);
 
     /// <summary>The bytes of records in an entry, unless one entry of the source has more.</summary>
