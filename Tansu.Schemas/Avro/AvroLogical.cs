@@ -19,7 +19,10 @@ internal enum LogicalKind
     BigDecimal,
     Uuid,
 
-    /// <summary>Bytes that have no text here: a duration, or a decimal whose type is invalid.</summary>
+    /// <summary>Months, days and milliseconds.</summary>
+    Duration,
+
+    /// <summary>Bytes that have no text here: a duration or a decimal whose type is invalid.</summary>
     Opaque,
 }
 
@@ -50,7 +53,8 @@ internal sealed record AvroLogical(
             $"write a number with at most {Precision - Scale} digits before the decimal point and {Scale} after it",
         LogicalKind.BigDecimal => "write a number such as 4.50",
         LogicalKind.Uuid => "write a UUID such as \"123e4567-e89b-12d3-a456-426614174000\"",
-        _ => "a duration, or a decimal without a valid precision and scale, accepts only bytes: write each as \\u00XX",
+        LogicalKind.Duration => "write months, days and seconds, such as \"P14M3DT4.5S\"",
+        _ => "a type without a valid precision, scale or size accepts only bytes: write each as \\u00XX",
     };
 
     private string Fraction => Written.Fraction((int)(123_456_789 / UnitNanos * UnitNanos));
@@ -75,6 +79,7 @@ internal sealed record AvroLogical(
                     && scale <= precision => new(LogicalKind.Decimal, Precision: precision, Scale: scale, Size: size),
             (AvroKind.Bytes, "big-decimal") => new(LogicalKind.BigDecimal),
             (AvroKind.Fixed, "uuid") when size == 16 => new(LogicalKind.Uuid),
+            (AvroKind.Fixed, "duration") when size == AvroDuration.Size => new(LogicalKind.Duration),
             (AvroKind.Bytes or AvroKind.Fixed, "decimal" or "duration") => new(LogicalKind.Opaque),
             _ => null,
         };
@@ -119,7 +124,7 @@ internal sealed record AvroLogical(
             : null;
     }
 
-    /// <summary>Reads a decimal or a UUID; null if the type has no such value.</summary>
+    /// <summary>Reads a decimal, a duration or a UUID; null if the type has no such value.</summary>
     public byte[]? BytesOf(string text)
     {
         switch (Kind)
@@ -140,6 +145,8 @@ internal sealed record AvroLogical(
                 bytes.AddRange(digits.ToByteArray(isUnsigned: false, isBigEndian: true));
                 bytes.AddVarint(Varint.ToZigZag(scale));
                 return [.. bytes];
+            case LogicalKind.Duration:
+                return AvroDuration.BytesOf(text);
             default:
                 return null;
         }
@@ -155,12 +162,13 @@ internal sealed record AvroLogical(
             : null,
     };
 
-    /// <summary>Prints a decimal or a UUID; null if the bytes are none.</summary>
+    /// <summary>Prints a decimal, a duration or a UUID; null if the bytes are none.</summary>
     public string? TextOf(ReadOnlySpan<byte> bytes) => Kind switch
     {
         LogicalKind.Uuid => new Guid(bytes, bigEndian: true).ToString(),
         LogicalKind.Decimal => Written.NumberText(bytes, Scale),
         LogicalKind.BigDecimal => AvroReader.BigDecimalText(bytes),
+        LogicalKind.Duration => AvroDuration.TextOf(bytes),
         _ => null,
     };
 

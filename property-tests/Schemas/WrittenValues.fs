@@ -55,6 +55,8 @@ let private decode (schema: Schema) isReadable (hex: string) =
     writer.Flush()
     Encoding.UTF8.GetString(bytes.ToArray())
 
+let private duration = "{" + onFixed 12 + ",'logicalType':'duration'}"
+
 let private expectStored (schema: Schema) (written: string) (hex: string) (shown: string) =
     Expect.equal (encode schema (json written)) (Ok hex) written
     Expect.equal (decode schema true hex) (json shown) $"{written}, readable"
@@ -74,6 +76,7 @@ let tests =
             for schema, written, hex, shown in
                 [
                     money, "'4.50'", "01C2", "'4.50'"
+                    duration, "'P14M3DT4.5S'", "0E0000000300000094110000", "'P14M3DT4.5S'"
                     money, "4.5", "01C2", "'4.50'"
                     money, "'-0.05'", "FB", "'-0.05'"
                     money, "1.28", "0080", "'1.28'"
@@ -135,7 +138,7 @@ let tests =
                     $"['null',{money}]", "2 after", [ "'4.505'" ]
                     decimalOf (onFixed 1) 9 2, "write a number", [ "4.5" ]
                     logical "bytes" "decimal", "valid precision", [ "'4.50'" ]
-                    "{" + onFixed 12 + ",'logicalType':'duration'}", "only bytes", [ "'P1Y2M3DT4H5M'" ]
+                    duration, "months, days and seconds", [ "'P1Y2M3DT4H5M'"; "'P0M0DT0.0001S'" ]
                     defaulted, "give the field a value", [ "{}" ]
                     logical "int" "date", "a date", [ "'2026-02-30'"; "'01/02/2026'"; "'2026-01-31T12:00:00Z'" ]
                     logical "int" "time-millis", "a time", [ "'24:00'"; "'12:00:00.0001'"; "'12:00:00Z'"; "'12:00.5'" ]
