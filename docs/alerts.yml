@@ -1,17 +1,21 @@
 # Alert rules for Prometheus. docs/operations/monitoring.md explains the metrics.
 # Each runbook_url is relative to the repository: prefix it with the address at which your team reads the docs.
+# The labels cluster, namespace, job and app keep clusters apart. A target needs only one of them.
 groups:
   - name: tansu
     rules:
       - alert: TansuDown
-        expr: up{job="tansu"} == 0
+        # The Helm chart's jobs end in -metrics. Under any other name, a broker is known by its earlier scrapes.
+        expr: >-
+          up{job=~"tansu|.*tansu.*-metrics"} == 0
+          or (up == 0 and last_over_time(tansu_memory_limit_bytes[1d]))
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "Broker {{ $labels.instance }} is not responding to scrapes"
           runbook_url: docs/operations/runbook.md#diagnose-a-lost-broker
       - alert: TansuProblem
-        expr: max by (job, kind) (tansu_problems) > 0
+        expr: max by (cluster, namespace, job, app, kind) (tansu_problems) > 0
         for: 10m
         labels:
           severity: >-
@@ -21,28 +25,30 @@ groups:
           summary: "The cluster has a {{ $labels.kind }} problem; run tansu cluster for its cause and remedy"
           runbook_url: docs/operations/runbook.md#check-cluster-health
       - alert: TansuStoreFails
-        expr: sum by (instance) (rate(tansu_store_errors_total[5m])) > 0.1
+        expr: sum by (cluster, namespace, job, app, instance) (rate(tansu_store_errors_total[5m])) > 0.1
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "Storage requests from {{ $labels.instance }} are failing"
           runbook_url: docs/operations/runbook.md#diagnose-storage-failures
       - alert: TansuStoreThrottled
-        expr: sum by (job, store) (rate(tansu_store_failures_total{cause="throttled"}[5m])) > 0.1
+        expr: sum by (cluster, namespace, job, app, store) (rate(tansu_store_failures_total{cause="throttled"}[5m])) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The {{ $labels.store }} store is throttling requests"
           runbook_url: docs/operations/runbook.md#diagnose-s3-throttling
       - alert: TansuCommitsSlow
-        expr: histogram_quantile(0.99, sum by (le, log) (rate(tansu_commit_wait_seconds_bucket[5m]))) > 1
+        expr: histogram_quantile(0.99, sum by (cluster, namespace, job, app, le, log) (rate(tansu_commit_wait_seconds_bucket[5m]))) > 1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "The p99 commit latency of {{ $labels.log }} is above one second"
           runbook_url: docs/operations/runbook.md#diagnose-slow-commits
       - alert: TansuConflicts
-        expr: sum by (log) (rate(tansu_commit_conflicts_total[5m])) > 0.5 * sum by (log) (rate(tansu_commit_seconds_count[5m]))
+        expr: >-
+          sum by (cluster, namespace, job, app, log) (rate(tansu_commit_conflicts_total[5m]))
+          > 0.5 * sum by (cluster, namespace, job, app, log) (rate(tansu_commit_seconds_count[5m]))
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -55,35 +61,44 @@ groups:
           summary: "The outcome of a commit is unknown; non-idempotent producers may have written duplicates"
           runbook_url: docs/operations/runbook.md#check-for-duplicates
       - alert: TansuGroupBehind
-        expr: sum by (group, topic) (tansu_group_lag) > 100000
+        expr: max by (cluster, namespace, job, app, group, topic) (tansu_group_lag) > 100000
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} has a lag of {{ $value }} on {{ $labels.topic }}"
           runbook_url: docs/operations/runbook.md#diagnose-consumer-lag
+      - alert: TansuGroupDelayed
+        expr: max by (cluster, namespace, job, app, group, topic) (tansu_group_lag_seconds) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}"
+          runbook_url: docs/operations/runbook.md#unblock-a-stuck-consumer
       - alert: TansuNothingCompacted
-        expr: sum(rate(tansu_commit_bytes_sum[1h])) > 100000 and sum(increase(tansu_compaction_passes_total[1h])) == 0
+        expr: >-
+          sum by (cluster, namespace, job, app) (rate(tansu_commit_bytes_sum[1h])) > 100000
+          and sum by (cluster, namespace, job, app) (increase(tansu_compaction_passes_total[1h])) == 0
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "No maintenance run has completed for an hour"
           runbook_url: docs/operations/runbook.md#diagnose-stalled-maintenance
       - alert: TansuMemory
-        expr: process_resident_memory_bytes{job="tansu"} > 0.95 * tansu_memory_limit_bytes
+        expr: process_resident_memory_bytes > 0.95 * tansu_memory_limit_bytes
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.instance }} is close to its memory limit"
           runbook_url: docs/operations/runbook.md#diagnose-memory-pressure
       - alert: TansuClientFillsMemory
-        expr: sum by (job, kind, client, user) (tansu_state_created) > 0
+        expr: sum by (cluster, namespace, job, app, kind, client, user) (tansu_state_created) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Memory is nearly full, and client {{ $labels.client }} of {{ $labels.user }} has created {{ $value }} {{ $labels.kind }}"
           runbook_url: docs/operations/runbook.md#diagnose-memory-pressure
       - alert: TansuStandbyBehind
-        expr: max by (job) (tansu_standby_lag_seconds) > 60
+        expr: max by (cluster, namespace, job, app) (tansu_standby_lag_seconds) > 60
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -91,7 +106,7 @@ groups:
           runbook_url: docs/operations/runbook.md#check-the-standby-and-backups
       - alert: TansuBackupOld
         # The range keeps the alert working for a week after a failover, when no backup is on record.
-        expr: time() - max by (job) (max_over_time(tansu_backup_timestamp_seconds[7d])) > 26 * 3600
+        expr: time() - max by (cluster, namespace, job, app) (max_over_time(tansu_backup_timestamp_seconds[7d])) > 26 * 3600
         for: 15m
         labels: { severity: warning }
         annotations:

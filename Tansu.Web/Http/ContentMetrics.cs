@@ -16,9 +16,8 @@ internal static class ContentMetrics
     /// <summary>Writes the metrics.</summary>
     public static void Write(PrometheusText text, Cluster cluster)
     {
-        var nodes = cluster.Nodes;
-        var led = cluster.LedShards.ToArray();
-        text.Gauge("tansu_brokers", "Live brokers known to this broker.").Sample(nodes.All.Count);
+        var led = cluster.ReportedShards();
+        text.Gauge("tansu_brokers", "Live brokers known to this broker.").Sample(cluster.CountBrokers());
         text.Gauge("tansu_topics", "Topics in the cluster.").Sample(cluster.Catalog.TopicsById.Count);
         text.Gauge("tansu_partitions", "Partitions with records, in the shards that this broker leads.")
             .Sample(led.Sum(static shard => shard.Replica.Current.State.Partitions.Count));

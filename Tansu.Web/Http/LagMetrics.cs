@@ -29,6 +29,7 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
     private static readonly TimeSpan MaxScrapeDelay = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new();
+    private readonly UnreadAges _ages = new();
     private TopicLag[] _known = [];
     private Task _scan = Task.CompletedTask;
     private string[] _scannedRuns = [];
@@ -39,7 +40,7 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
     /// <summary>Scans the archives if that is due. A slow scan serves a later scrape. Never fails.</summary>
     public async Task RefreshAsync()
     {
-        string[] runs = [.. cluster.LedShards
+        string[] runs = [.. cluster.ReportedShards()
             .SelectMany(static shard => ArchiveRules.runsOf(ArchiveKind.Groups, shard.Replica.Current.State))
             .Select(static run => run.Index.ObjectName)];
         lock (_lock)
@@ -62,11 +63,13 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
     public void Write(PrometheusText text)
     {
         var ranking = new Ranking(cluster, topics, clock.GetTimestamp());
+        var shards = cluster.ReportedShards();
         TopicLag[] lags;
+        long[] agesMs;
         lock (_lock)
         {
             var known = _known.ToLookup(static one => one.Shard);
-            foreach (var shard in cluster.LedShards)
+            foreach (var shard in shards)
             {
                 var state = shard.Replica.Current.State;
                 foreach (var (groupId, group) in state.Groups)
@@ -81,6 +84,8 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
             }
 
             _known = lags = [.. ranking.Largest];
+            _ages.Begin(clock.NowMs());
+            agesMs = Array.ConvertAll(lags, one => ranking.AgeMsOf(one, _ages));
         }
 
         text.Gauge("tansu_group_lag", $"Consumer lag in records, by group and topic; the {MaxLags} largest.");
@@ -89,6 +94,13 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
             text.Sample(one.Lag, ("group", one.Group), ("topic", one.Topic.Name));
         }
 
+        text.Gauge("tansu_group_lag_seconds", "Estimated age of a group's oldest unread record, by group and topic.");
+        foreach (var (one, ageMs) in lags.Zip(agesMs))
+        {
+            text.Sample(ageMs / 1000, ("group", one.Group), ("topic", one.Topic.Name));
+        }
+
+        WriteRebalances(text, shards);
         text.Gauge("tansu_group_records_without_commit", "Records in partitions where a group has committed nothing.");
         foreach (var one in lags.Where(static one => one.RecordsWithoutCommit > 0))
         {
@@ -100,6 +112,20 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
             .Sample(ranking.Pairs + _archivedPairs);
     }
 
+    private static void WriteRebalances(PrometheusText text, ClusterShard[] shards)
+    {
+        var groups = shards.SelectMany(static shard => shard.Replica.Current.State.Groups)
+            .Where(static one => one.Value.Generation > 0 && one.Key.Length <= MaxGroupIdLength)
+            .Where(static one => !GroupModule.isForgotten(one.Value))
+            .OrderBy(static one => one.Value.Members.IsEmpty)
+            .ThenByDescending(static one => one.Value.Generation);
+        text.Counter("tansu_group_rebalances_total", $"A group's generation or epoch, for up to {MaxLags} groups.");
+        foreach (var (groupId, group) in groups.Take(MaxLags))
+        {
+            text.Sample(group.Generation, ("group", groupId));
+        }
+    }
+
     private async Task ScanAsync(string[] runs)
     {
         var begunAt = clock.GetTimestamp();
@@ -108,7 +134,7 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
         try
         {
             var resident = new HashSet<string>(StringComparer.Ordinal);
-            foreach (var shard in cluster.LedShards.ToArray())
+            foreach (var shard in cluster.ReportedShards())
             {
                 var state = shard.Replica.Current.State;
                 resident.UnionWith(_known.Select(static one => one.Group).Where(state.Groups.ContainsKey));
@@ -194,6 +220,31 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
             }
         }
 
+        public long AgeMsOf(TopicLag one, UnreadAges ages)
+        {
+            if (one.Lag == 0)
+            {
+                return 0;
+            }
+
+            var partitions = EndsOf(one.Topic).Partitions;
+            var positions = one.Shard.Replica.Current.State.Groups.TryGetValue(one.Group, out var group)
+                && group.Kind.IsShare
+                ? GroupProgress.In(group, one.Topic)
+                    .Select(static at => (at.Key.Partition, at.Progress.ShareStartOffset))
+                : one.Partitions.Zip(one.Offsets);
+            var oldestMs = 0L;
+            foreach (var (index, offset) in positions)
+            {
+                if (offset >= 0 && partitions.ElementAtOrDefault(index) is { } partition)
+                {
+                    oldestMs = Math.Max(oldestMs, ages.AgeMsOf(new(one.Topic.Id, index), partition, offset));
+                }
+            }
+
+            return oldestMs;
+        }
+
         private static int Compare(TopicLag left, TopicLag right) =>
             left.Lag != right.Lag ? right.Lag.CompareTo(left.Lag)
             : left.Group != right.Group ? string.CompareOrdinal(left.Group, right.Group)
@@ -222,7 +273,8 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
             {
                 if (one.Offsets[index] >= 0 && partitions.ElementAtOrDefault(one.Partitions[index]) is { } partition)
                 {
-                    lag += Math.Max(0, partition.HighWatermark - one.Offsets[index]);
+                    var next = Math.Max(partition.LogStartOffset, one.Offsets[index]);
+                    lag += Math.Max(0, partition.HighWatermark - next);
                     size -= partition.HighWatermark - partition.LogStartOffset;
                 }
             }

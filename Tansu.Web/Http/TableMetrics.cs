@@ -16,10 +16,11 @@ internal static class TableMetrics
     public static void Write(PrometheusText text, Cluster cluster, long nowMs)
     {
         var nodes = cluster.Nodes;
+        var reports = cluster.ReportsForNode();
         var tables = (
             from topic in TableHealth.TopicsOf(cluster.Catalog)
             let writer = LakeRules.writerOf(cluster.Catalog, nodes.Candidates, topic)
-            where (writer.IsSome ? writer.Value : nodes.Controller.Id) == cluster.Self.Id
+            where reports && (writer.IsSome ? writer.Value : nodes.Controller.Id) == cluster.Self.Id
             let table = cluster.TableOf(topic, nowMs)
             orderby table.Problem is null, table.Lag descending
             select table).Take(MaxTables).ToArray();

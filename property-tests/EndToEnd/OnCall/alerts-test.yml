@@ -14,6 +14,8 @@ tests:
       - { series: 'tansu_commit_seconds_count{log="shard-0"}', values: 0+100x70 }
       - { series: tansu_commit_undecidable_total, values: 1+0x70 }
       - { series: 'tansu_group_lag{group="g",topic="t"}', values: 5000+0x70 }
+      - { series: 'tansu_group_lag_seconds{group="g",topic="t"}', values: 20+0x60 900 20+0x9 }
+      - { series: 'up{job="another program"}', values: 0+0x70 }
       - { series: tansu_commit_bytes_sum, values: 0+60000000x70 }
       - { series: tansu_compaction_passes_total, values: 0+1x70 }
       - { series: 'process_resident_memory_bytes{job="tansu"}', values: 800000000+0x70 }
@@ -37,6 +39,13 @@ tests:
       - { series: 'tansu_commit_seconds_count{log="shard-0"}', values: 0+100x70 }
       - { series: tansu_commit_undecidable_total, values: 0+0x60 1+0x10 }
       - { series: 'tansu_group_lag{group="g",topic="t"}', values: 0+5000x70 }
+      - { series: 'tansu_group_lag_seconds{group="g",topic="t"}', values: 0+60x70 }
+      - { series: 'up{job="tansu-prod-metrics"}', values: 0+0x70 }
+      - { series: 'up{job="pods",instance="broker"}', values: 1+0x10 0+0x60 }
+      - { series: 'up{job="pods",instance="another program"}', values: 0+0x70 }
+      - { series: 'tansu_memory_limit_bytes{job="pods",instance="broker"}', values: 1+0x10 stale }
+      # Another cluster's maintenance must not silence the alert.
+      - { series: 'tansu_compaction_passes_total{namespace="staging"}', values: 0+1x70 }
       - { series: tansu_commit_bytes_sum, values: 0+60000000x70 }
       - { series: tansu_compaction_passes_total, values: 7+0x70 }
       - { series: 'process_resident_memory_bytes{job="tansu"}', values: 200000000+0x70 }
@@ -50,7 +59,8 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 70m
         exp_samples:
-          - { labels: '{alertname="TansuDown"}', value: 1 }
+          - { labels: '{alertname="TansuDown"}', value: 3 }
+          - { labels: '{alertname="TansuGroupDelayed"}', value: 1 }
           - { labels: '{alertname="TansuProblem"}', value: 2 }
           - { labels: '{alertname="TansuStoreFails"}', value: 1 }
           - { labels: '{alertname="TansuStoreThrottled"}', value: 1 }

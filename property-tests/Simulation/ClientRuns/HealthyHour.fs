@@ -126,7 +126,7 @@ type private MonitoredBroker(bed: Testbed, standby: Bucket, number: int) =
             port.Crash false
         }
 
-/// Runs clients that are idle from minute 45 to 55.
+/// Runs clients that are idle from minute 45 to 55. The producers pause earlier, so that no record is left unread.
 let private runClients (bed: Testbed) =
     let partitions = Applications.partitionsOf bed
 
@@ -140,11 +140,11 @@ let private runClients (bed: Testbed) =
             RestartChance = 0.01
         }
 
-    let start name pauseMs work =
+    let start name pauseMs idleMinute work =
         let next () =
             task {
                 do!
-                    if bed.NowMs / 60_000 = 45 then
+                    if bed.NowMs / 60_000 = idleMinute then
                         bed.Until(55 * 60_000)
                     else
                         bed.Sleep pauseMs
@@ -155,9 +155,9 @@ let private runClients (bed: Testbed) =
         Applications.start bed name None (fun context -> work { context with Continue = next })
 
     Task.WhenAll [
-        start "producer" 1000 (produce Idempotent)
-        start "transactions" 10_000 (produce TransactionsV2)
-        start "consumer" 5000 (fun context -> Workloads.consume context partitions true)
+        start "producer" 1000 42 (produce Idempotent)
+        start "transactions" 10_000 42 (produce TransactionsV2)
+        start "consumer" 1000 45 (fun context -> Workloads.consume context partitions true)
     ]
 
 /// Restarts three brokers in turn, scales to five and then to two, and scrapes each every minute.
