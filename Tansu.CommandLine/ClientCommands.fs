@@ -134,7 +134,7 @@ module internal ClientCommands =
         command "group list" "List the consumer groups." [
             flag "--state" "name" "Only groups in this state, such as Stable or Empty; accepts a comma-separated list."
             flag "--type" "name" "Only groups of these types: classic, consumer, share or streams."
-            flag "--lag" "" "Also show the total lag of each group."
+            flag "--lag" "" "Also show the total lag of each group. This is the default on a terminal."
         ]
         command "group describe" "Show members, assignments, committed offsets and lag of consumer groups." [
             flag "" "name" "The group to describe; may be repeated. [default: all]"
@@ -610,6 +610,10 @@ module internal ClientCommands =
         | "group reset-offsets" -> [
             "tansu group reset-offsets shop --topic orders --to-earliest --execute"
             "tansu group reset-offsets shop --all-topics --at -10m --execute"
+          ]
+        | "cat resend" -> [
+            "tansu cat resend orders-dlt --search TimeoutException --execute"
+            "tansu cat resend orders -p 1 --from 42 --until 43 --to orders-dlt --execute"
           ]
         | "apply"
         | "export" -> [

@@ -322,6 +322,7 @@ type ClientTask =
     | OnSchemas of SchemaTask
     | ProduceRecords of ProduceTask
     | ConsumeRecords of ConsumeTask
+    | ResendRecords of ResendTask
     | Measure of PerfTask
     /// Erase the bytes of deleted records from the store.
     | EraseDeleted

@@ -77,15 +77,29 @@ module internal ArgumentParsing =
             else
                 None)
 
-    let private client (command: ClientCommand) (arguments: string array) =
-        let typed =
-            Array.collect BrokerArguments.split arguments
-            |> List.ofArray
-            |> Habits.spelledOut command.Flags
-            |> Array.ofList
-            |> results<ClientArgument> command.Name
-            |> List.map (ClientArgument.FlagAndValue >> Habits.asArgument command)
+    let private isFlag (word: string) =
+        let isOf (command: ClientCommand) =
+            command.Flags |> List.exists (fun flag -> flag.Flag = word)
 
+        word.StartsWith '-'
+        && (List.contains word [ "-b"; "-g"; "-t" ] || List.exists isOf ClientCommands.all)
+
+    // Separates the flags that a command lists, with their values, from the other words.
+    let rec private takeListed (command: ClientCommand) (listed: ClientReading.TypedFlags) others (words: string list) =
+        match words with
+        | [] -> Ok(List.rev listed, List.rev others)
+        | word :: rest ->
+            match command.Flags |> List.tryFind (fun flag -> flag.Flag = word && word <> ""), rest with
+            | None, value :: _ when List.contains word [ "--topic"; "-t"; "--group"; "-g" ] && isFlag value ->
+                Error $"parameter '{word}' must be followed by <name>, but was '{value}'"
+            | None, _ -> takeListed command listed (word :: others) rest
+            | Some flag, _ when flag.Value = "" -> takeListed command ((word, "") :: listed) others rest
+            | Some flag, [] -> Error $"argument '{word}' must be followed by <{flag.Value}>"
+            | Some flag, value :: _ when isFlag value ->
+                Error $"parameter '{word}' must be followed by <{flag.Value}>, but was '{value}'"
+            | Some _, value :: rest -> takeListed command ((word, value) :: listed) others rest
+
+    let private validated (command: ClientCommand) (arguments: string array) (typed: ClientReading.TypedFlags) =
         let needed = Habits.withoutNeedless command typed
 
         // In `--execute=false` the value would pass for a name, and the command would act.
@@ -98,6 +112,20 @@ module internal ArgumentParsing =
         | None, Some line, _
         | None, None, Error line -> WrongArguments line
         | None, None, Ok _ -> Client(command.Name, needed)
+
+    let private client (command: ClientCommand) (arguments: string array) =
+        let words =
+            Array.collect BrokerArguments.split arguments
+            |> List.ofArray
+            |> Habits.spelledOut command.Flags
+
+        match takeListed command [] [] words with
+        | Error line -> WrongArguments line
+        | Ok(listed, others) ->
+            results<ClientArgument> command.Name (Array.ofList others)
+            |> List.map (ClientArgument.FlagAndValue >> Habits.asArgument command)
+            |> List.append listed
+            |> validated command arguments
 
     let private verifyStore arguments =
         let folder (flags, rounds, json) argument =
@@ -167,6 +195,7 @@ type CommandLine private () =
             | [| "unrecognized argument: "; typed; _ |] ->
                 match RustTansu.hintFor typed with
                 | Some hint when command = "broker" -> hint
+                | _ when command = "cat consume" && typed = "-e" -> " Without --follow, the command exits at the end."
                 | _ -> Habits.hint typed (ArgumentParsing.flagsOf command)
             | _ -> ""
 
@@ -207,6 +236,7 @@ type CommandLine private () =
         | "help" :: (first :: _ as rest) when not (first.StartsWith '-') -> unaliased (rest @ [ "--help" ])
         | "topic" :: ("produce" | "consume" as verb) :: rest -> "cat" :: verb :: rest
         | group :: "ls" :: rest when (ClientCommands.tryFind $"{group} list").IsSome -> group :: "list" :: rest
+        | "cluster" :: "info" :: rest -> "cluster" :: rest
         | [ "backup" ] -> [ "backup"; "--help" ]
         | _ -> arguments
 

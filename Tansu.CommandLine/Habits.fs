@@ -38,7 +38,12 @@ module internal Habits =
         | "-c"
         | "--topic-config" -> [ "--config" ]
         | "-k" -> [ "--key" ]
-        | "-z" -> [ "--compression" ]
+        | "-K" -> [ "--key-separator" ]
+        | "-H" -> [ "--header" ]
+        | "-J" -> [ "--json" ]
+        | "-z"
+        | "--codec" -> [ "--compression" ]
+        | "--replica-assignment" -> [ "--assignment" ]
         | "--num" -> [ "--count" ]
         | "--as-of" -> [ "--at" ]
         | _ -> []
@@ -48,8 +53,17 @@ module internal Habits =
         let find name =
             flags |> List.tryFind (fun flag -> flag.Flag = name && name <> "")
 
+        // As in kcat's `-K:` and `-o-5`. With a letter, the word may be a long flag that lacks a dash.
+        let hasValueAttached (word: string) =
+            word.Length > 2
+            && "Knop".Contains word[1]
+            && not (Char.IsLetter word[2])
+            && (List.tryPick find (meaningsOf (word.Substring(0, 2)))).IsSome
+
         match arguments with
         | [] -> []
+        | first :: rest when hasValueAttached first ->
+            spelledOut flags (first.Substring(0, 2) :: first.Substring 2 :: rest)
         | first :: rest ->
             match List.tryPick find (first :: meaningsOf first), rest with
             | Some flag, value :: rest when flag.Value <> "" -> flag.Flag :: value :: spelledOut flags rest
@@ -130,7 +144,10 @@ module internal Habits =
         | "seek" -> [ "reset-offsets" ]
         | "--set" -> [ "--config" ]
         | "--offset" -> [ "--from" ]
-        | "-H" -> [ "--header" ]
+        | "--grep"
+        | "--filter" -> [ "--search" ]
+        | "redrive"
+        | "replay" -> [ "resend"; "cat resend"; "reset-offsets" ]
         | "-f" -> [ "--format" ]
         | "-c"
         | "--max-messages"

@@ -74,6 +74,14 @@ module internal RecordCommands =
             "Start at the earliest offset, which is the default. With --group, committed offsets take precedence."
     ]
 
+    let private filters = [
+        flag "--key" "text" "Only records with exactly this key. Alias: -k."
+        flag "--search" "text" "Only records whose key, value or headers contain this text, in any case."
+    ]
+
+    let private partitions =
+        flag "--partition" "number" "The partition; accepts a comma-separated list. Alias: -p. [default: all]"
+
     let private cat = [
         command "cat produce" "Produce a record for each line of standard input." [
             flag "" "topic" "The topic. The broker creates it if auto.create.topics.enable is true."
@@ -81,9 +89,9 @@ module internal RecordCommands =
             flag
                 "--key-separator"
                 "text"
-                "The text between the key and the value of a line. \\t means a tab, and a single space means any run of spaces and tabs."
-            flag "--key" "text" "The key of every record."
-            flag "--header" "name=value" "A header of every record; may be repeated."
+                "The text between the key and the value of a line. \\t means a tab, and a single space means any run of spaces and tabs. Alias: -K."
+            flag "--key" "text" "The key of every record. Alias: -k."
+            flag "--header" "name=value" "A header of every record; may be repeated. Alias: -H."
             flag
                 "--partition"
                 "number"
@@ -131,7 +139,7 @@ module internal RecordCommands =
                 flag
                     "--from"
                     "position"
-                    "Where to start: beginning, end, an offset, -N for the last N of each partition, a time such as 2026-01-31T12:00:00Z, -1h for an hour ago, or @milliseconds since 1970. With --group, committed offsets take precedence. Alias: -o. [default: beginning]"
+                    "Where to start: beginning, end, an offset, -N for the last N of each partition, a time such as 2026-01-31T12:00:00Z, -1h for an hour ago, or @seconds or @milliseconds since 1970. With --group, committed offsets take precedence. Alias: -o. [default: beginning]"
                 flag
                     "--until"
                     "position"
@@ -139,7 +147,8 @@ module internal RecordCommands =
                      end offsets from when the command started. [default: end]"
                 flag "--follow" "" "Do not stop at the end, but wait for new records."
                 flag "--count" "records" "Stop after this many records. Alias: -n."
-                flag "--partition" "number" "The partition; accepts a comma-separated list. Alias: -p. [default: all]"
+                partitions
+                yield! filters
                 flag "--group" "name" "Consume as a member of this consumer group, and commit offsets. Alias: -g."
                 isolation "read_committed"
                 flag
@@ -147,11 +156,33 @@ module internal RecordCommands =
                     "format"
                     "json for one object per line, or a template with %k key, %v or %s value, %K and %S their lengths, %t topic, %p partition, %o offset, %T timestamp, %h headers, %% percent, \\n \\t \\xNN characters. No newline is added to a template. [default: the value and a newline]"
                 flag "--json" "" "The same as --format json."
+                flag "--details" "" "Print each record's position, time, key, headers and value on separate lines."
+                flag "--key-separator" "text" "Print the key and this text before each value. Alias: -K."
                 flag "--null-value" "text" "The text to print for a null key or value. [default: nothing]"
                 flag "--decode" "" "Deserialize keys and values that carry a schema id, and print them as JSON."
                 flag "--readable" "" "Like --decode, with human-readable decimals, dates, times and UUIDs."
                 registry "http://localhost:8081"
             ]
+        command "cat resend" "Resend records, such as dead letters, with the same bytes and a new timestamp." [
+            flag "" "topic" "The topic to read. Its records are not deleted."
+            flag
+                "--to"
+                "topic"
+                "The target topic, which must exist. [default: the original topic in each dead letter's headers]"
+            flag "--from" "position" "Where to start, as for 'cat consume'. Alias: -o. [default: beginning]"
+            flag "--until" "position" "Stop before this position. [default: the end offsets when the command starts]"
+            flag "--count" "records" "Resend at most this many records. Alias: -n."
+            partitions
+            yield! filters
+            flag "--readable" "" "Apply --key and --search to keys and values as 'cat consume --readable' prints them."
+            registry "http://localhost:8081"
+            flag
+                "--resume"
+                "offsets"
+                "Read only these offsets, such as 0:120-499,1:0-7. An interrupted run prints them."
+            flag "--execute" "" "Resend the records. Without this flag the command only shows a preview."
+            flag "--json" "" "Print one JSON document instead of tables."
+        ]
     ]
 
     let private load = [

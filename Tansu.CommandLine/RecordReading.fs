@@ -98,7 +98,8 @@ module internal RecordReading =
         oneOf "--isolation" [ "read_committed"; "read_uncommitted" ] fallback typed = "read_committed"
 
     let private header (text: string) : RecordHeaderText =
-        match text.IndexOf '=' with
+        // rpk separates the name and the value with a colon.
+        match text.IndexOf(if text.Contains '=' then '=' else ':') with
         | equals when equals > 0 -> { Name = text.Substring(0, equals); Value = text.Substring(equals + 1) }
         | _ -> refuse $"--header: '{text}' is not allowed: expected name=value"
 
@@ -188,24 +189,18 @@ module internal RecordReading =
 
     let private start (text: string) : Result<StartPosition, string> =
         match text, wholeNumber64 text with
-        | "beginning", _ -> Ok FromBeginning
-        | "end", _ -> Ok FromEnd
+        | ("beginning" | "start" | "earliest" | "oldest"), _ -> Ok FromBeginning
+        | ("end" | "latest" | "newest"), _ -> Ok FromEnd
         | _, Ok offset when offset >= 0L -> Ok(FromOffset offset)
         | _, Ok last when last > Int64.MinValue -> Ok(FromLast -last)
         | _ ->
-            let milliseconds =
-                if text.StartsWith '@' then
-                    wholeNumber64 (text.Substring 1)
-                else
-                    time text
-
             let agoMs =
                 if text.StartsWith '-' then
                     Units.tryTime (text.Substring 1)
                 else
                     None
 
-            match milliseconds, agoMs with
+            match time text, agoMs with
             | Ok value, _ when value >= 0L -> Ok(FromTime value)
             | _, Some agoMs -> Ok(FromAgo agoMs)
             | _ ->
@@ -213,7 +208,19 @@ module internal RecordReading =
                     "beginning, end, an offset, -N for the last N, -1h for an hour ago, a time such as 2026-01-31T12:00:00Z, or @milliseconds"
 
     let private consume typed : ConsumeTask =
-        let format = one "--format" typed
+        let layouts =
+            [ "--details"; "--key-separator"; "--format"; "--json" ]
+            |> List.filter (fun flag -> has flag typed)
+
+        match layouts with
+        | first :: second :: _ when first <> "--format" -> refuse $"{first} and {second} are mutually exclusive"
+        | _ -> ()
+
+        let format =
+            match one "--key-separator" typed with
+            | Some separator -> Some("%k" + separator.Replace("%", "%%") + "%v\n")
+            | None -> one "--format" typed
+
         let group = one "--group" typed
 
         if has "--follow" typed && has "--until" typed then
@@ -259,6 +266,29 @@ module internal RecordReading =
             Decodes = has "--decode" typed || has "--registry" typed || has "--readable" typed
             IsReadable = has "--readable" typed
             NullValue = one "--null-value" typed |> Option.defaultValue ""
+            ShowsDetails = has "--details" typed
+            OnlyKey = text "--key" typed
+            Search = text "--search" typed
+        }
+
+    let private resendRange (text: string) : ResendRange =
+        match text.Split([| ':'; '-' |]) |> Array.map wholeNumber64 with
+        | [| Ok partition; Ok first; Ok last |] when
+            partition <= int64 Int32.MaxValue && first <= last && last < Int64.MaxValue
+              ->
+              { SourcePartition = int partition; StartOffset = first; EndOffset = last + 1L }
+        | _ -> refuse $"--resume: '{text}' is not allowed: expected partition:first-last, such as 0:120-499"
+
+    let private resend typed : ResendTask =
+        let ranges = listed (all "--resume" typed) |> List.map resendRange
+
+        if (List.distinctBy _.SourcePartition ranges).Length < ranges.Length then
+            refuse "--resume lists a partition twice"
+
+        {
+            Selection = { consume typed with Topics = [| topic typed |] }
+            TargetTopic = text "--to" typed
+            Remaining = Array.ofList ranges
         }
 
     let private perf kind typed : PerfTask =
@@ -326,6 +356,7 @@ module internal RecordReading =
         match command with
         | "cat produce" -> ProduceRecords(produce typed)
         | "cat consume" -> ConsumeRecords(consume typed)
+        | "cat resend" -> ResendRecords(resend typed)
         | "perf produce" -> Measure(perf PerfProduce typed)
         | "perf consume" -> Measure(perf PerfConsume typed)
         | "perf latency" -> Measure(perf PerfLatency typed)

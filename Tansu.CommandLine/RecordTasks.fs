@@ -84,6 +84,27 @@ type ConsumeTask = {
     IsReadable: bool
     /// The text to print for null.
     NullValue: string
+    /// Whether to print each record on several lines, with its position, time, key and headers.
+    ShowsDetails: bool
+    /// The key that a record must have; null for any.
+    OnlyKey: string | null
+    /// The text that a record's key, value or headers must contain, in any case; null for any.
+    Search: string | null
+}
+
+/// Offsets of a partition. `EndOffset` is the offset after the last one.
+[<NoComparison>]
+type ResendRange = { SourcePartition: int; StartOffset: int64; EndOffset: int64 }
+
+/// The settings of `tansu cat resend`.
+[<NoComparison>]
+type ResendTask = {
+    /// The records to resend, from one topic.
+    Selection: ConsumeTask
+    /// The topic that gets the records; null for the original topic in each record's headers.
+    TargetTopic: string | null
+    /// The offsets that an interrupted run has left. If there are any, they replace the selection's positions.
+    Remaining: ResendRange array
 }
 
 /// The kinds of measurements of `tansu perf`.

@@ -10,6 +10,7 @@ using Tansu.Tool;
 using Tansu.Tool.KafkaTools;
 using Tansu.Tool.Perf;
 using Tansu.Tool.Records;
+using Tansu.Tool.Resending;
 using Tansu.Tool.Stores;
 using Tansu.Tool.Terminal;
 
@@ -75,7 +76,9 @@ switch (command)
 {
     case Command.Print print:
         // Scripts read the one line of --version.
-        Console.Out.WriteLine(args is ["version"] ? $"{print.text}\ncommit {ProgramVersion.Commit}" : print.text);
+        Console.Out.WriteLine(args is ["version"]
+            ? $"{print.text}\ncommit {ProgramVersion.Commit}"
+            : Screen.FitHelp(print.text, Screen.ColumnsOf(Console.Out)));
         if (args is ["version"] && OpenSsl.Version is { } openSsl)
         {
             Console.Out.WriteLine($"openssl {openSsl}");
@@ -111,6 +114,9 @@ switch (command)
             stop => DumpCommand.RunAsync(dump.storageEngine, dump.task, Console.Out, Console.Error, stop)).ConfigureAwait(false);
     case Command.UseCluster { task: ClientTask.ProduceRecords or ClientTask.ConsumeRecords } cat:
         return await CatCommand.RunHereAsync(cat.settings, cat.task, version).ConfigureAwait(false);
+    case Command.UseCluster { task: ClientTask.ResendRecords resend } cat:
+        return await Interruption.RunUntilStoppedAsync(stop => ResendCommand.RunAsync(
+            cat.settings, resend.Item, version, new(Console.Out, Console.Error, cat.settings.Json), stop));
     case Command.UseCluster { task: ClientTask.Measure measure } perf:
         return await Interruption.RunUntilStoppedAsync(
             stop => PerfCommand.RunAsync(perf.settings, measure.Item, version, Console.Out, Console.Error, stop)).ConfigureAwait(false);

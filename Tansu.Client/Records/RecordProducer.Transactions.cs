@@ -52,7 +52,11 @@ internal sealed partial class RecordProducer
         var response = await _client.AskAsync(
             id is null ? _client.AnyAsync : _client.Coordinator(CoordinatorType.Transaction, id),
             new InitProducerIdRequest { TransactionalId = id, TransactionTimeoutMs = TransactionTimeoutMs },
-            answer => KafkaError.Of(answer.ErrorCode),
+            // Write on any topic allows a producer id, so the cluster's error means that this ACL is missing.
+            answer => answer.ErrorCode == ErrorCode.ClusterAuthorizationFailed
+                ? new KafkaError(answer.ErrorCode, $"topic {_options.Topic}: not authorized: producing needs an ACL "
+                    + "for Write on the topic")
+                : KafkaError.Of(answer.ErrorCode),
             cancellationToken);
         (_producerId, _producerEpoch) = (response.ProducerId, response.ProducerEpoch);
     }

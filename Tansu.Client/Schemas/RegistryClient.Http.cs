@@ -62,6 +62,9 @@ internal sealed partial class RegistryClient : IDisposable
     /// <summary>The name of the setting for CAs, which a failed TLS handshake tells.</summary>
     public string TrustHint { get; init; } = "";
 
+    /// <summary>The advice for an address at which nothing listens.</summary>
+    public string AddressHint { get; init; } = "";
+
     public void Dispose() => _http.Dispose();
 
     private KafkaClientException Failure(string what, Exception? cause = null) =>
@@ -138,7 +141,12 @@ internal sealed partial class RegistryClient : IDisposable
                     reason = $": {failure.GetBaseException().Message.TrimEnd('.')}";
                     if (!_hasAnswered)
                     {
-                        var hint = failure.HttpRequestError == HttpRequestError.SecureConnectionError ? TrustHint : "";
+                        var hint = failure.HttpRequestError switch
+                        {
+                            HttpRequestError.SecureConnectionError => TrustHint,
+                            HttpRequestError.ConnectionError => AddressHint,
+                            _ => "",
+                        };
                         throw Failure($"cannot be reached{reason}{hint}", failure);
                     }
                 }

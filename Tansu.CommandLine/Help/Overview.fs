@@ -25,6 +25,7 @@ let sections () = [
         "topic delete-records", "Delete old records, or empty a topic"
         "cat produce", "Produce records from standard input"
         "cat consume", "Consume and print records"
+        "cat resend", "Resend dead letters or other records to a topic"
     ]
     "Consumer groups and transactions",
     [

@@ -108,7 +108,7 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
         }
         catch (KafkaClientException failure) when (failure.Error is not null)
         {
-            output.Fail($"{owner}: {failure.Message}");
+            output.Fail($"{owner}: {failure.Message}", ErrorHints.For(failure.Error));
             return;
         }
 

@@ -22,8 +22,11 @@ internal sealed record GroupOffset(TopicPartition Partition, CommittedOffset? Co
     /// <summary>The moment of the last commit; null if the broker does not tell it.</summary>
     public long? CommitTimeMs { get; init; }
 
-    /// <summary>The lag as in Kafka's tools; null if it is unknown, or if nothing is committed.</summary>
-    public long? Lag => Committed?.Lag ?? (End - Committed?.Offset is { } lag ? Math.Max(0, lag) : null);
+    /// <summary>The first unread offset that has not been deleted; null if nothing is committed.</summary>
+    public long? Next => Committed is null ? null : Math.Max(Committed.Offset, Start ?? 0);
+
+    /// <summary>The offsets left to read; null if they are unknown, or if nothing is committed.</summary>
+    public long? Lag => Committed?.Lag ?? (End - Next is { } lag ? Math.Max(0, lag) : null);
 
     /// <summary>The size of a partition in which nothing is committed; otherwise null.</summary>
     public long? RecordsWithoutCommit => Committed is null ? End - Start : null;
@@ -39,16 +42,28 @@ internal sealed record GroupOffset(TopicPartition Partition, CommittedOffset? Co
 /// <summary>A group with everything that `tansu group describe` shows.</summary>
 internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offsets)
 {
+    /// <summary>Twice the longest usual commit interval, which is that of Kafka Streams.</summary>
+    private const long StalledAfterMs = 60_000;
+
+    private readonly long _nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
     private readonly long _seenAt = Stopwatch.GetTimestamp();
+    private Dictionary<TopicPartition, long?> _earlierUnread = [];
     private LagTrend? _trend;
 
     public string Id => group.GroupId;
 
+    /// <summary>The partitions in which the group makes no progress, the longest time lag first.</summary>
+    public GroupOffset[] Stalled => [.. offsets.Where(IsStalled).OrderByDescending(static one => one.LagMs)];
+
     private GroupOffset[] Offsets => offsets;
 
     /// <summary>Adds whether the group has gained or fallen back since an earlier look.</summary>
-    public void CompareWith(DescribedGroup earlier) =>
+    public void CompareWith(DescribedGroup earlier)
+    {
         _trend = LagTrend.Between(earlier.Offsets, offsets, Stopwatch.GetElapsedTime(earlier._seenAt, _seenAt));
+        _earlierUnread = earlier.Offsets.Where(static one => one.Lag > 0)
+            .ToDictionary(static one => one.Partition, static one => one.Next);
+    }
 
     /// <summary>Writes the group for people.</summary>
     public void WriteText(CommandOutput output)
@@ -65,7 +80,6 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         output.Table(members);
         var table = new TextTable(
             "TOPIC", "PARTITION", "COMMITTED", "LATEST", "LAG", "TIME LAG", "LAST COMMIT", "MEMBER");
-        var nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
         foreach (var offset in offsets.Where(static one => one.Committed is not null))
         {
             table.Add(
@@ -75,7 +89,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
                 Text(offset.End),
                 Text(offset.Lag),
                 offset.LagMs is { } lagMs ? Age(lagMs) : null,
-                offset.CommitTimeMs is { } timeMs ? $"{Age(nowMs - timeMs)} ago" : null,
+                offset.CommitTimeMs is { } timeMs ? $"{Age(_nowMs - timeMs)} ago" : null,
                 offset.Member?.MemberId);
         }
 
@@ -132,8 +146,16 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
             json.WriteNumberOrNull("recordsWithoutCommit", offset.RecordsWithoutCommit);
             json.WriteNumberOrNull("commitTimeMs", offset.CommitTimeMs);
             json.WriteString("memberId", offset.Member?.MemberId);
+            json.WriteNumberOrNull("next", offset.Next ?? offset.Start);
+            json.WriteBoolean("stalled", IsStalled(offset));
         }
     }
+
+    // A time lag of 0 means that only transaction markers are unread. A share group passes a bad record by itself.
+    private bool IsStalled(GroupOffset one) => one is { Lag: > 0, LagMs: not 0 }
+        && group.Type != KafkaAdmin.ShareType
+        && (_earlierUnread.GetValueOrDefault(one.Partition) == one.Next
+            || (one.LagMs >= StalledAfterMs && _nowMs - one.CommitTimeMs >= StalledAfterMs));
 
     private void WriteWithoutCommit(CommandOutput output)
     {

@@ -82,9 +82,13 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
     private async Task ListAsync(string[] states, string[] types, bool withLag, CancellationToken cancellationToken)
     {
         var groups = await _admin.ListGroupsAsync(states, types, cancellationToken);
+
+        // A terminal shows the lag unasked, so a missing ACL for a group's offsets is no failure there.
+        var reader = withLag ? this : new GroupCommands(client, new(TextWriter.Null, TextWriter.Null, json: true));
+        withLag |= output.Columns is not null;
         string[] headings = ["GROUP", "TYPE", "STATE", "PROTOCOL"];
         var table = new TextTable(withLag ? [.. headings, "LAG"] : headings);
-        var lags = withLag ? await LagsAsync(groups, null, cancellationToken) : [];
+        var lags = withLag ? await reader.LagsAsync(groups, null, cancellationToken) : [];
         foreach (var group in groups)
         {
             var lagText = lags.GetValueOrDefault(group.GroupId) is { } lag ? ValueText.Number(lag) : null;
@@ -104,7 +108,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
     }
 
     private async Task DescribeAsync(string[] names, bool onlyMembers, CancellationToken cancellationToken) =>
-        Write(await FindAsync(names, onlyMembers, cancellationToken));
+        await WriteAsync(await FindAsync(names, onlyMembers, cancellationToken), cancellationToken);
 
     private async Task WatchAsync(string[] names, int seconds, CancellationToken cancellationToken)
     {
@@ -118,7 +122,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
             groups.ForEach(group => group.CompareWith(earlier[group.Id]));
         }
 
-        Write(groups);
+        await WriteAsync(groups, cancellationToken);
     }
 
     private async Task<List<DescribedGroup>> FindAsync(
@@ -167,7 +171,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         return (group, onlyMembers ? [] : await _lags.OffsetsAsync(group, cancellationToken));
     }
 
-    private void Write(List<DescribedGroup> described)
+    private async Task WriteAsync(List<DescribedGroup> described, CancellationToken cancellationToken)
     {
         for (var i = 0; i < described.Count; i++)
         {
@@ -177,6 +181,11 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
             }
 
             described[i].WriteText(output);
+            if (!output.IsJson)
+            {
+                await new StalledPartitions(client, output)
+                    .ReportAsync(described[i], withCommands: described.Count == 1, cancellationToken);
+            }
         }
 
         output.Document(json => json.WriteObjects("groups", described, group => group.WriteJson(json)));

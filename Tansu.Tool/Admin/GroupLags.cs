@@ -47,14 +47,18 @@ internal sealed class GroupLags(KafkaClient client)
         ];
     }
 
-    /// <summary>Finds the total lags of many groups, and looks up the end of each partition only once.</summary>
+    /// <summary>Finds the total lags of many groups, and looks up the offsets of each partition only once.</summary>
     public async Task<Dictionary<string, long?>> TotalsAsync(
         Dictionary<string, GroupOffset[]> groups, CancellationToken token)
     {
         var partitions = groups.Values.SelectMany(static offsets => offsets).Select(static one => one.Partition);
         var ends = await _admin.ListOffsetsAsync(partitions.Distinct(), KafkaAdmin.Latest, token);
-        return groups.ToDictionary(static group => group.Key, group => GroupOffset.TotalLag(
-            Array.ConvertAll(group.Value, one => one with { End = OffsetOf(ends[one.Partition]) })));
+        var starts = await _admin.ListOffsetsAsync(ends.Keys, KafkaAdmin.Earliest, token);
+        return groups.ToDictionary(
+            static group => group.Key, group => GroupOffset.TotalLag(Array.ConvertAll(group.Value, Complete)));
+
+        GroupOffset Complete(GroupOffset one) =>
+            one with { Start = OffsetOf(starts[one.Partition]), End = OffsetOf(ends[one.Partition]) };
     }
 
     /// <summary>Adds the lags in time and the times of the commits, if the broker is one that tells them.</summary>

@@ -20,6 +20,9 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
     /// <summary>Finds the offsets of `--at`.</summary>
     public PastOffsets Past { get; init; } = new(client, output);
 
+    /// <summary>Gets each group's new offsets, except for share groups, whose resets the broker audits.</summary>
+    public Func<string, Row[], Task>? OnCommitted { get; init; }
+
     /// <summary>Resets groups. Each is reset as a whole, or not at all if there is a problem with it.</summary>
     /// <exception cref="KafkaClientException">The cluster does not answer.</exception>
     public async Task RunAsync(string[] groups, TopicScope[] topics, ResetTarget target, CancellationToken cancellationToken)
@@ -62,6 +65,12 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         {
             var news = execute ? "did not exist, and was created" : "does not exist, and would be created";
             output.Line($"Group {group} {news}.{await hint}");
+        }
+
+        if (output.Columns is not null && _lookup.TimeOf(target) is { } timeMs
+            && timeMs > client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds())
+        {
+            output.Line($"{HistoryText.Moment(timeMs)} is in the future. A time without a zone is UTC.");
         }
 
         if (!execute && !table.IsEmpty)
@@ -163,7 +172,13 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         }
 
         var rowOf = rows.ToDictionary(row => row.Partition);
-        return Array.ConvertAll(outcomes, outcome => rowOf[outcome.Key] with { Error = outcome.Error });
+        var results = Array.ConvertAll(outcomes, outcome => rowOf[outcome.Key] with { Error = outcome.Error });
+        if (!isShare && OnCommitted is not null && Array.FindAll(results, row => row.Error is null) is [_, ..] done)
+        {
+            await OnCommitted(group, done);
+        }
+
+        return results;
     }
 
     // Throws for a group with members. A group that does not exist has no type: committed offsets create it.
@@ -174,7 +189,11 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             var group = await _admin.DescribeGroupAsync(groupId, cancellationToken);
             if (group.State is not ("Empty" or "Dead"))
             {
-                throw new NotResettableException($"it has {group.Members.Count} members and is in state {group.State}: stop them first");
+                var clients = group.Members.Select(static one => $"{one.ClientId} at {one.Host.TrimStart('/')}");
+                throw new NotResettableException(
+                    $"it has {group.Members.Count} members and is in state {group.State}: stop them first "
+                    + $"({ValueText.Listed([.. clients.Distinct()])}), try again, and then restart them. "
+                    + "A consumer that was killed remains a member until its session times out");
             }
 
             return group.Type;

@@ -43,6 +43,8 @@ internal static class Registries
         return new RegistryClient(options)
         {
             LoginHint = $": set {names}USER and {names}PASSWORD, or {names}TOKEN",
+            AddressHint = ". Tansu's registry is off unless the broker runs with --schema-registry-listener-url, such "
+                + $"as tcp://127.0.0.1:8081. For another address, set {names}URL",
             TrustHint = $". If it speaks HTTPS, set {names}CA to the file with its CA",
         };
     }

@@ -49,7 +49,10 @@ internal sealed class TopicMirror(MirrorSide source, MirrorSide target, MirrorTa
         var (from, to) = (await source.MetadataAsync(null), await target.MetadataAsync(null));
         if (from.ClusterId == to.ClusterId && from.Nodes.Values.Any(to.Nodes.Values.Contains))
         {
-            throw new KafkaClientException("source and target are the same cluster, or advertise the same address", isRetriable: false);
+            throw new KafkaClientException(
+                "source and target are the same cluster, or advertise the same address. To copy a topic within a "
+                + "Tansu cluster, run `tansu topic restore TOPIC --at now --as COPY`",
+                isRetriable: false);
         }
 
         Choose(from);

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.Json;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Tool.Terminal;
@@ -35,7 +36,23 @@ internal sealed class LakeStatusCommand(OperationClient operations, CommandOutpu
         }
 
         output.Table(rows);
-        output.Document(json => json.WriteReport("tables", tables));
+        var written = Array.FindAll(tables, static table => table.Location is not null);
+        output.Document(json =>
+        {
+            json.WriteReport("tables", tables);
+            json.WriteObjects("queries", written, table =>
+            {
+                json.WriteString("topic", table.Topic);
+                json.WriteString("python", string.Join('\n', QueryOf(table)));
+            });
+        });
+        foreach (var table in output.Columns is null ? [] : written.DistinctBy(static table => table.Format))
+        {
+            output.Line();
+            output.Line($"To query {table.Topic} in Python:");
+            Array.ForEach(QueryOf(table), output.Line);
+        }
+
         Array.ForEach(output.IsJson ? [] : tables, Explain);
         if (failsOnProblem && tables.Count(static table => table.Problem is { Length: > 0 }) is > 0 and var count)
         {
@@ -53,6 +70,23 @@ internal sealed class LakeStatusCommand(OperationClient operations, CommandOutpu
         {
             output.Line("No topic has a table. `tansu config set --topic NAME tansu.lake=iceberg` creates one.");
         }
+    }
+
+    private static string[] QueryOf(TableStatus table)
+    {
+        var location = $"\"{JsonEncodedText.Encode(table.Location!)}\"";
+        return table.Format switch
+        {
+            "iceberg" =>
+                ["from pyiceberg.table import StaticTable", $"StaticTable.from_metadata({location}).scan().to_arrow()"],
+            "delta" when table.Mode != "append" =>
+            [
+                "# In PySpark, since delta-rs cannot read deletion vectors.",
+                $"spark.read.format(\"delta\").load({location}).show()",
+            ],
+            "delta" => ["from deltalake import DeltaTable", $"DeltaTable({location}).to_pyarrow_table()"],
+            _ => ["from pyarrow.dataset import dataset", $"dataset({location}).to_table()"],
+        };
     }
 
     private void Explain(TableStatus table)

@@ -57,8 +57,12 @@ internal static class CatCommand
                         var decoder = registry is null
                             ? null
                             : new RecordDecoder(registry, new(client), consume.Item.IsReadable, errors);
-                        await new ConsumeCommand(client, consume.Item, decoder, output, errors)
-                            .RunAsync(cancellationToken).ConfigureAwait(false);
+                        var consumer = new ConsumeCommand(client, consume.Item, decoder, output, errors);
+                        await consumer.RunAsync(cancellationToken).ConfigureAwait(false);
+                        if (!consumer.HasRead && ExplainNoRecords(consume.Item) is { } note)
+                        {
+                            await errors.WriteLineAsync($"note: {note}").ConfigureAwait(false);
+                        }
                     }
 
                     return 0;
@@ -85,4 +89,14 @@ internal static class CatCommand
             return 1;
         }
     }
+
+    private static string? ExplainNoRecords(ConsumeTask task) => task switch
+    {
+        { Follows: true } or { Count: 0 } => null,
+        { From.IsFromEnd: true } =>
+            "there are no records after the end; --follow waits for new ones, and --from -10 prints the last ten",
+        { From: StartPosition.FromOffset { offset: >= 1_000_000_000 and var number } } =>
+            $"there are no records from offset {number}; for a timestamp, use --from @{number}",
+        _ => null,
+    };
 }

@@ -3,6 +3,7 @@ using Tansu.Client;
 using Tansu.Codec.Platform;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
+using Tansu.Schemas;
 using Tansu.Tool.Schemas;
 
 namespace Tansu.Tool.Records;
@@ -19,6 +20,8 @@ internal sealed class ConsumeCommand(
 
     private readonly Dictionary<TopicPartition, long> _toCommit = [];
     private readonly Dictionary<TopicPartition, long> _passed = [];
+    private readonly RecordFilter _filter = new(task, decoder);
+    private bool _hasNotedSchema;
     private Dictionary<TopicPartition, long>? _ends;
     private RecordPrinter? _printer;
     private long _left = task.Count < 0 ? long.MaxValue : task.Count;
@@ -31,6 +34,9 @@ internal sealed class ConsumeCommand(
 
     /// <summary>Whether the task's number of records has been printed.</summary>
     public bool IsDone => _left == 0;
+
+    /// <summary>Whether any record has been read, even if a filter has rejected it.</summary>
+    public bool HasRead { get; private set; }
 
     /// <summary>Forgets the positions in all other topics, which may be created again before a later run.</summary>
     public void KeepPositionsOf(string[] topics)
@@ -303,6 +309,14 @@ internal sealed class ConsumeCommand(
                     return schema;
                 }
 
+                HasRead = true;
+                NoteUndecoded(record);
+                if (!_filter.Accepts(batch.Partition, record))
+                {
+                    next = record.Offset + 1;
+                    continue;
+                }
+
                 if (Formatter is null)
                 {
                     _printer!.Print(batch.Partition, record);
@@ -332,6 +346,16 @@ internal sealed class ConsumeCommand(
             {
                 _toCommit[batch.Partition] = _passed[batch.Partition] = next;
             }
+        }
+    }
+
+    private void NoteUndecoded(in Record record)
+    {
+        if ((_buffer.IsTerminal || task.Search is not null) && !_hasNotedSchema && decoder is null && Formatter is null
+            && Framing.TryRead(record, isKey: false, out var framing) && framing is not { Id: <= 0, SchemaGuid: null })
+        {
+            _hasNotedSchema = true;
+            errors.WriteLine("note: the values appear to have a schema; --readable or --decode reads them as JSON");
         }
     }
 

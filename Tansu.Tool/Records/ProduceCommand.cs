@@ -1,12 +1,11 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Globalization;
 using System.Runtime.InteropServices;
 using Tansu.Client;
-using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Tool.Schemas;
+using static Tansu.Tool.Terminal.ValueText;
 
 namespace Tansu.Tool.Records;
 
@@ -20,7 +19,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     private readonly CompressionCodec _codec = Codecs.Named(task.Compression);
     private readonly LineReport _report = new(task.Lines, errors);
     private long _oldestOpen;
-    private int _maxMessageBytes;
+    private TopicLimits _limits = TopicLimits.Unknown;
     private int _inTurn;
 
     /// <summary>Encode the JSON of keys and of values; null for those that have no subject.</summary>
@@ -30,7 +29,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     public Action? Prompt { get; init; }
 
     // Stay well below the topic's limit, because compression makes some batches larger.
-    private int BatchBytes => Math.Min(task.BatchBytes, _maxMessageBytes / 2);
+    private int BatchBytes => Math.Min(task.BatchBytes, _limits.MaxMessageBytes / 2);
 
     /// <summary>Writes all lines, and reports their number.</summary>
     /// <returns>Whether all lines were written.</returns>
@@ -48,7 +47,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
             throw new KafkaClientException($"topic {task.Topic} has no partition {task.Partition}", isRetriable: false);
         }
 
-        _maxMessageBytes = await MaxMessageBytesAsync(cancellationToken);
+        _limits = await TopicLimits.ReadAsync(client, task.Topic, cancellationToken);
         var isWhole = false;
         KafkaClientException? failure = null;
         try
@@ -75,7 +74,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
             return await EndTransactionAsync(producer, isWritten && isWhole);
         }
 
-        await errors.WriteLineAsync($"{Records(producer.Written)} written{(isWritten && !isWhole ? $", stopped before line {_report.Line}" : "")}");
+        await errors.WriteLineAsync($"{RecordCount(producer.Written)} written{(isWritten && !isWhole ? $", stopped before line {_report.Line}" : "")}");
         if (!isWritten)
         {
             _open.Values.ToList().ForEach(_report.GiveUp);
@@ -83,21 +82,6 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         }
 
         return isWritten;
-    }
-
-    private async Task<int> MaxMessageBytesAsync(CancellationToken cancellationToken)
-    {
-        try
-        {
-            var configs = await new KafkaAdmin(client).DescribeConfigsAsync(ConfigResourceType.Topic, task.Topic, cancellationToken);
-            var text = Array.Find(configs, config => config.Name == "max.message.bytes")?.Value;
-            return int.TryParse(text, CultureInfo.InvariantCulture, out var bytes) ? bytes : int.MaxValue;
-        }
-        catch (KafkaClientException)
-        {
-            // A producer need not be allowed to read configurations. Then only the broker judges sizes.
-            return int.MaxValue;
-        }
     }
 
     private async Task<bool> EndTransactionAsync(RecordProducer producer, bool isCommit)
@@ -114,7 +98,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
             return false;
         }
 
-        await errors.WriteLineAsync(isCommit ? $"{Records(producer.Written)} written in a transaction" : "0 records written: the transaction was aborted");
+        await errors.WriteLineAsync(isCommit ? $"{RecordCount(producer.Written)} written in a transaction" : "0 records written: the transaction was aborted");
         return isCommit;
     }
 
@@ -218,7 +202,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         }
 
         batch ??= Open(partition);
-        var timestampMs = record.TimestampMs >= 0 ? record.TimestampMs : client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+        var timestampMs = TimestampOf(record);
         batch.Writer.Append(timestampMs, record.Key, record.Value, CollectionsMarshal.AsSpan(record.Headers));
         batch.Lines.Add(_report.Line);
         if (batch.Writer.TotalBytes >= BatchBytes && !RefuseIfTooLarge(batch))
@@ -227,17 +211,32 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         }
     }
 
+    private long TimestampOf(ParsedRecord record)
+    {
+        const string remedy = "; `tansu cat resend` copies records with new timestamps";
+        var nowMs = client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+        var timestampMs = record.TimestampMs >= 0 ? record.TimestampMs : nowMs;
+        if (nowMs - timestampMs > (_limits.RetentionMs ?? TimeSpan.MillisecondsPerDay))
+        {
+            _report.Note(_limits.RetentionMs is null
+                ? "timestamps are over a day old, so the topic's retention may delete their records early" + remedy
+                : "timestamps are past the topic's retention.ms, so their records may be deleted immediately" + remedy);
+        }
+
+        return timestampMs;
+    }
+
     // A large record is alone in its batch. The topic's limit applies to that batch after compression.
     private bool RefuseIfTooLarge(ProducerBatch batch)
     {
         var bytes = batch.Writer.RecordCount == 1 ? batch.Writer.Seal(0, 0, 0, isTransactional: false).Length : 0;
-        if (bytes <= _maxMessageBytes)
+        if (bytes <= _limits.MaxMessageBytes)
         {
             return false;
         }
 
         _report.Refuse($"the record is {bytes} bytes, but max.message.bytes of topic {task.Topic} is "
-            + $"{_maxMessageBytes} (MESSAGE_TOO_LARGE)");
+            + $"{_limits.MaxMessageBytes} (MESSAGE_TOO_LARGE)");
         _open.Remove(batch.Partition);
         return true;
     }
@@ -295,8 +294,6 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         // Records without keys fill a batch of one partition, then one of the next.
         _inTurn = (_inTurn + 1) % producer.PartitionCount;
     }
-
-    private static string Records(long count) => count == 1 ? "1 record" : $"{count} records";
 
     private void Recycle(ProducerBatch batch)
     {

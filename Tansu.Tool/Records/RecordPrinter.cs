@@ -6,6 +6,7 @@ using Tansu.Codec.Records;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Tool.Schemas;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Tool.Records;
 
@@ -19,11 +20,13 @@ internal sealed class RecordPrinter
     private readonly byte[] _null;
     private readonly List<Part>? _format;
     private readonly Utf8JsonWriter? _json;
+    private readonly bool _showsDetails;
 
     /// <summary>Reads the flags of `tansu cat consume`.</summary>
     public RecordPrinter(ConsumeTask task, OutputBuffer output)
     {
         _output = output;
+        _showsDetails = task.ShowsDetails;
         _null = Encoding.UTF8.GetBytes(task.NullValue);
         _format = task.Format is { } format ? Split(format) : null;
         _json = task.IsJson ? new Utf8JsonWriter(output, JsonOutput.Relaxed with { SkipValidation = true }) : null;
@@ -44,6 +47,10 @@ internal sealed class RecordPrinter
             PrintJson(_json, partition, record, isKeyJson: key is not null, isValueJson: value is not null);
             _output.EscapeFrom(start);
             _output.Add((byte)'\n');
+        }
+        else if (_showsDetails)
+        {
+            PrintDetails(partition, record);
         }
         else if (_format is null)
         {
@@ -146,8 +153,30 @@ internal sealed class RecordPrinter
             isFirst = false;
             _output.Add(header.Key.Span);
             _output.Add((byte)'=');
-            _output.Add(header.Value is { } value ? value.Span : "NULL"u8);
+            var shown = _output.IsTerminal ? DeadLetterHeaders.Readable(header) : header.Value;
+            _output.Add(shown is { } value ? value.Span : "NULL"u8);
         }
+    }
+
+    private void PrintDetails(TopicPartition partition, in Record record)
+    {
+        var time = record.TimestampMs < 0 ? "no timestamp" : HistoryText.Moment(record.TimestampMs);
+        Encoding.UTF8.GetBytes($"{partition.Topic}:{partition.Partition}, offset {record.Offset}, {time}\n", _output);
+        PrintDetail("key", record.Key);
+        foreach (var header in record.Headers)
+        {
+            PrintDetail($"header {Encoding.UTF8.GetString(header.Key.Span)}", DeadLetterHeaders.Readable(header));
+        }
+
+        PrintDetail("value", record.Value);
+    }
+
+    // Further lines are indented, so that a stack trace keeps its shape and no text can pass for another record.
+    private void PrintDetail(string name, ReadOnlyMemory<byte>? field)
+    {
+        var text = field is { } bytes ? Encoding.UTF8.GetString(bytes.Span) : "null";
+        var lines = ControlCharacters.EscapeLines(text.TrimEnd('\r', '\n').ReplaceLineEndings("\n    "));
+        Encoding.UTF8.GetBytes($"  {ControlCharacters.EscapeLine(name)}: {lines}\n", _output);
     }
 
     private void PrintBytes(ReadOnlyMemory<byte>? bytes) => _output.Add(bytes is { } some ? some.Span : _null);

@@ -120,12 +120,31 @@ internal sealed class SchemaCommands(RegistryClient registry, CommandOutput outp
         var isNew = problems.Length == 0
             && await registry.VersionsAsync(subject, withDeleted: false, CancellationToken.None) is [];
         output.Line($"{subject}: {(problems.Length > 0 ? "not " : "")}compatible{(isNew ? ", since it has no versions" : "")}");
+        if (isNew && await ExistsAsync($"{subject}-value"))
+        {
+            output.Notice(
+                $"subject {subject} does not exist, so nothing was compared. Did you mean '{subject}-value'?");
+        }
+
         output.Document(json =>
         {
             json.WriteString("subject", subject);
             json.WriteBoolean("compatible", problems.Length == 0);
             json.WriteStrings("problems", problems);
         });
+    }
+
+    private async Task<bool> ExistsAsync(string subject)
+    {
+        try
+        {
+            return await registry.VersionsAsync(subject, withDeleted: false, CancellationToken.None) is not [];
+        }
+        catch (KafkaClientException)
+        {
+            // The user may lack an ACL for a subject that is only a suggestion.
+            return false;
+        }
     }
 
     private async Task ListAsync(string[] patterns)

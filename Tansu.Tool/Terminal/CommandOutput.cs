@@ -23,6 +23,9 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
     /// <summary>Whether the output is JSON.</summary>
     public bool IsJson => json;
 
+    /// <summary>The width of the terminal that shows the text; null for JSON, a pipe or a file.</summary>
+    public int? Columns => json ? null : Screen.ColumnsOf(output);
+
     /// <summary>An open object that gets the document's properties; null to print the document.</summary>
     public Utf8JsonWriter? Into { get; init; }
 
@@ -64,7 +67,7 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
     {
         if (!json && !table.IsEmpty)
         {
-            output.Write(table.ToString());
+            output.Write(table.Format(Columns ?? int.MaxValue));
         }
     }
 

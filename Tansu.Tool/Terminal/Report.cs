@@ -36,7 +36,7 @@ internal static class Report
             else
             {
                 rows.Add(new Row(name, "failed", failure));
-                output.Fail($"{kind} {name}: {failure}");
+                output.Fail($"{kind} {name}: {failure}", ErrorHints.For(failure));
             }
         }
 

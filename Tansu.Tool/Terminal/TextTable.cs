@@ -27,7 +27,10 @@ internal sealed class TextTable(params string[] headings)
     }
 
     /// <summary>Formats the table. Each line ends with a line break and has no blanks before it.</summary>
-    public override string ToString()
+    public override string ToString() => Format(int.MaxValue);
+
+    /// <summary>Formats the table for a width. The widest columns move below their row until the others fit.</summary>
+    public string Format(int width)
     {
         var widths = new int[headings.Length];
         var isNumeric = new bool[headings.Length];
@@ -42,15 +45,30 @@ internal sealed class TextTable(params string[] headings)
             isNumeric[column] = _rows.TrueForAll(row => IsNumber(row[column])) && _rows.Exists(row => row[column] != Nothing);
         }
 
+        var shown = Enumerable.Range(0, headings.Length).ToList();
+        while (shown.Count > 1 && shown.Sum(column => widths[column] + Gap.Length) - Gap.Length > width)
+        {
+            shown.Remove(shown.Skip(1).Reverse().MaxBy(column => widths[column]));
+        }
+
+        int[] moved = [.. Enumerable.Range(0, headings.Length).Except(shown)];
         var text = new StringBuilder();
         Append(headings);
-        _rows.ForEach(Append);
+        foreach (var row in _rows)
+        {
+            Append(row);
+            foreach (var column in moved.Where(column => row[column] != Nothing))
+            {
+                text.Append(Screen.Wrap($"{Gap}{headings[column]}: ", row[column], width)).Append('\n');
+            }
+        }
+
         return text.ToString();
 
         void Append(string[] row)
         {
             var line = new StringBuilder();
-            for (var column = 0; column < row.Length; column++)
+            foreach (var column in shown)
             {
                 line.Append(isNumeric[column] ? row[column].PadLeft(widths[column]) : row[column].PadRight(widths[column])).Append(Gap);
             }

@@ -12,6 +12,15 @@ internal static class ValueText
     /// <summary>Formats a number, in the same form everywhere.</summary>
     public static string Number(long number) => number.ToString(CultureInfo.InvariantCulture);
 
+    /// <summary>Formats a number of records.</summary>
+    public static string RecordCount(long count) => count == 1 ? "1 record" : $"{count} records";
+
+    /// <summary>Quotes a name for a command that the user may paste into a shell.</summary>
+    public static string ShellWord(string name) =>
+        name.Length > 0 && name.All(static letter => char.IsAsciiLetterOrDigit(letter) || letter is '.' or '_' or '-')
+            ? name
+            : $"'{name.Replace("'", @"'\''", StringComparison.Ordinal)}'";
+
     /// <summary>Formats a size for people, such as `1.5MiB`; null if it is unknown.</summary>
     public static string? SizeOf(long? bytes)
     {

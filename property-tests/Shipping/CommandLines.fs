@@ -104,7 +104,7 @@ let private timeless finished = {
             )
 }
 
-/// Command with all its flags, each with the value 0. Argu reads all of them before `--timeout-ms` refuses its value.
+/// Command with all its flags, each with the value 0. All of them are read before `--timeout-ms` refuses its value.
 let private everything (command: string) =
     match Running.parse (words command @ [ "--help" ]) with
     | Tansu.CommandLine.Print text ->

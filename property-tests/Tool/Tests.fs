@@ -8,6 +8,7 @@ let tests =
     testList "command line" [
         Parsing.tests
         Output.tests
+        Terminals.tests
         ClientText.tests
         RecordText.tests
         SavedText.tests
@@ -37,6 +38,7 @@ let tests =
             SavedSecrets.tests
             DailyHabits.tests
             Cats.tests
+            Tier.all Resends.tests
             Tier.all SchemaCats.tests
             Tier.all CatMishaps.tests
             Tier.all Measuring.tests

@@ -141,6 +141,9 @@ let private consuming format isJson nullValue : ConsumeTask = {
     Decodes = false
     IsReadable = false
     NullValue = nullValue
+    ShowsDetails = false
+    OnlyKey = null
+    Search = null
 }
 
 let private producing: ProduceTask = {
