@@ -73,7 +73,8 @@ internal static class WebWiring
         return new ConsoleSite(
             access,
             new Overview(cluster, metrics, charts, surveyor, clock),
-            new ClusterCalls(cluster, broker.Topics, settings, broker.Authorizer, RegistryApiOf(broker), clock),
+            new ClusterCalls(
+                cluster, broker.Topics, settings, broker.Authorizer, broker.Auditor, RegistryApiOf(broker), clock),
             user => new(cluster, clusterAccess, operations, broker.Quotas, dispatcher, budget, user, maxBytes),
             broker.HttpMemory,
             maxBytes,

@@ -27,6 +27,7 @@ internal sealed class ClusterCalls(
     TopicDirectory directory,
     BrokerSettings settings,
     IAuthorizer authorizer,
+    Auditor auditor,
     RegistryApi registry,
     TimeProvider clock)
 {
@@ -37,11 +38,16 @@ internal sealed class ClusterCalls(
         var subject = new SubjectCalls(request, registry, connection.User);
         var topics = new ConsoleTopics(cluster, directory, authorizer, clock, connection.User);
         var access = new AccessCalls(request, answer, settings, authorizer);
-        var history = new HistoryCalls(request, answer, connection);
+        var audit = new ConsoleAudit(auditor, connection.User, clock.NowMs());
+        var history = new HistoryCalls(request, answer, connection, audit);
         var operations = new OperationClient(connection.AskAsync);
+        var executes = request.Method == "POST";
         RecordPieces Pieces() => new(request, answer, schemas, maxBytes);
         Task RunCommandAsync(KafkaClient client, CancellationToken token) =>
             ClusterCommand.RunAsync(client, TaskOf(request), answer.AsOutput(), token);
+        Task ResetAsync(KafkaClient client, CancellationToken token) =>
+            new OffsetReset(client, answer.AsOutput(), executes) { OnCommitted = audit.RecordResetAsync }
+                .RunAsync([request.Required("group")], ScopeOf(request), TargetOf(request), token);
         async Task ListTopicsAsync(KafkaClient client, CancellationToken token)
         {
             await new TopicCommands(client, answer.AsOutput()) { ListsCleanup = false }
@@ -68,7 +74,9 @@ internal sealed class ClusterCalls(
             ("GET", "/api/pieces") => Pieces().ReadManyAsync,
             ("GET", "/api/download") => Pieces().DownloadAsync,
             ("POST", "/api/records") => (client, token) => RecordWriting.WriteAsync(
-                client, request, answer.Json, schemas, token),
+                client, request, answer.Json, schemas, audit, token),
+            (_, "/api/resend") => (client, token) =>
+                RecordWriting.ResendAsync(client, request, answer, Pieces(), audit, token),
             ("GET", "/api/subjects") => (_, _) => schemas.WriteSubjectsAsync(request, answer.Json),
             ("GET", "/api/subject") => (_, _) => schemas.WriteVersionAsync(request, answer.Json),
             ("POST", "/api/subject") => (_, _) => subject.RegisterAsync(answer.Json),
@@ -88,6 +96,7 @@ internal sealed class ClusterCalls(
             ("GET" or "POST", "/api/history-length") => (_, token) => history.SetLengthAsync(token),
             ("GET" or "POST", "/api/restore") => history.RestoreAsync,
             ("GET" or "POST", "/api/reset") when request.Parameter("to") == "as-of" => history.ResetAsync,
+            (_, "/api/reset") => ResetAsync,
             _ => RunCommandAsync,
         };
     }
@@ -115,9 +124,16 @@ internal sealed class ClusterCalls(
         }
     }
 
-    /// <summary>Reads the topic of a reset; empty for all topics.</summary>
-    public static TopicScope[] ScopeOf(HttpRequest request) =>
-        request.Parameter("topic") is { } topic ? [new TopicScope(topic, [])] : [];
+    /// <summary>Reads the topic and partition of a reset; empty for all topics.</summary>
+    public static TopicScope[] ScopeOf(HttpRequest request)
+    {
+        if (request.Parameter("partition") is not null)
+        {
+            return [new TopicScope(request.Required("topic"), [(int)request.Number("partition", 0, int.MaxValue)])];
+        }
+
+        return request.Parameter("topic") is { } topic ? [new TopicScope(topic, [])] : [];
+    }
 
     private static ClientTask TaskOf(HttpRequest request)
     {
@@ -138,8 +154,9 @@ internal sealed class ClusterCalls(
                 ConfigTask.NewSetConfigs(ConfigOwner.NewOfGroup(Group()), ConfigsOf(request))),
             ("GET", "/api/groups") => ClientTask.NewOnGroups(GroupTask.NewListGroups([], [], request.Parameter("lag") == "true")),
             ("GET", "/api/group") => ClientTask.NewOnGroups(GroupTask.NewDescribeGroups([Group()], false)),
-            ("GET" or "POST", "/api/reset") => ClientTask.NewOnGroups(
-                GroupTask.NewResetOffsets([Group()], ScopeOf(request), TargetOf(request), request.Method == "POST")),
+            ("DELETE", "/api/group") => ClientTask.NewOnGroups(GroupTask.NewDeleteGroups([Group()])),
+            ("POST", "/api/empty") => ClientTask.NewOnTopics(
+                TopicTask.NewDeleteRecordsBefore([new TopicScope(Topic(), [])], ResetTarget.ToLatest, true)),
             ("GET", "/api/transactions") => ClientTask.NewOnTransactions(TransactionTask.NewListTransactionalIds([])),
             ("GET", "/api/users") => ClientTask.NewOnUsers(UserTask.ListUsers),
             ("DELETE", "/api/users") => ClientTask.NewOnUsers(UserTask.NewDeleteUsers([request.Required("user")])),

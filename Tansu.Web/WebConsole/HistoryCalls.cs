@@ -11,7 +11,8 @@ namespace Tansu.Web.WebConsole;
 /// Asks about the cluster's history, and undoes mistakes. The broker may work for minutes, and no request may hold a
 /// turn that long. So an answer may have only the step and the id of the job, with which the page asks again.
 /// </summary>
-internal sealed class HistoryCalls(HttpRequest request, JsonAnswer answer, LocalConnection connection)
+internal sealed class HistoryCalls(
+    HttpRequest request, JsonAnswer answer, LocalConnection connection, ConsoleAudit audit)
 {
     private bool Executes => request.Method == "POST";
 
@@ -57,7 +58,12 @@ internal sealed class HistoryCalls(HttpRequest request, JsonAnswer answer, Local
         await using var notices = new JsonAnswer.FirstLines();
         var output = new CommandOutput(TextWriter.Null, notices, json: true);
         var past = new PastOffsets(client, output) { Operations = operations };
-        await new OffsetReset(client, answer.AsOutput(), Executes) { Past = past }.RunAsync(
+        var reset = new OffsetReset(client, answer.AsOutput(), Executes)
+        {
+            Past = past,
+            OnCommitted = audit.RecordResetAsync,
+        };
+        await reset.RunAsync(
             [request.Required("group")],
             ClusterCalls.ScopeOf(request),
             ResetTarget.NewCommittedAt(TimeOf("value")),

@@ -20,6 +20,8 @@ async function ofTable(user, producer, topic) {
         await row(`${name} ${value} this topic`);
     }
     await open('Tables');
+    await user.type('Filter', topic);
+    await see(`Query ${topic} in Python`);
     await page.getByRole('row', { name: `${topic}, append` }).getByRole('link', { name: '60' }).press('Enter');
     await row(/^0 60 .*(schema|magic)/i);
     assert.equal(await page.locator('tbody tr').count(), 50);

@@ -299,7 +299,7 @@ exports.brokers = async ({ page, kafka, see, row }) => {
 exports.outage = async ({ page, see, row, open }) => {
     await see(/Accepting writes/);
     console.log('well');
-    await see(/No writes since \d\d:\d\d:\d\d: the store is unavailable/);
+    await see(/No writes since \d\d:\d\d:\d\dZ: the store is unavailable/);
     await open('Warnings');
     await row('cannot');
     assert.doesNotMatch(await page.locator('main').innerText(), /terminating connection|accepting connections/, "the store's own words");

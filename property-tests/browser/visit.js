@@ -8,7 +8,7 @@ const { undo } = require('./undo');
 const scenes = {
     ...require('./letters'),
     undo, ...require('./scenes'), ...require('./work'), ...require('./figures'), ...require('./screenshots'),
-    ...require('./surveys'),
+    ...require('./surveys'), ...require('./incident'),
 };
 
 async function visit(scene, url, bootstrap) {
@@ -16,7 +16,7 @@ async function visit(scene, url, bootstrap) {
         executablePath: execSync('command -v chromium').toString().trim(),
         args: ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync', '--disable-lcd-text'],
     });
-    const page = await browser.newPage({ baseURL: url, viewport: { width: 1100, height: 800 }, timezoneId: 'UTC', permissions: ['clipboard-read', 'clipboard-write'] });
+    const page = await browser.newPage({ baseURL: url, viewport: { width: 1100, height: 800 }, timezoneId: scenes[scene].zone ?? 'UTC', permissions: ['clipboard-read', 'clipboard-write'] });
     page.setDefaultTimeout(90_000);
     // The console refuses a request that has waited for its turn for too long. The page asks again, and so do scenes.
     for (const method of ['get', 'post', 'fetch']) {

@@ -177,7 +177,7 @@ async function charts({ page, see, open }) {
     const plot = page.getByRole('group', { name: 'Bytes per second over time' });
     const tip = plot.getByRole('tooltip');
     await plot.hover();
-    assert.match(await tip.textContent(), /^\d\d:\d\d:\d\din [\d.,]+ \w?i?Bout [\d.,]+ \w?i?B$/);
+    assert.match(await tip.textContent(), /^\d\d:\d\d:\d\dZin [\d.,]+ \w?i?Bout [\d.,]+ \w?i?B$/);
     const drawn = await plot.elementHandle();
     await page.waitForFunction(old => !old.isConnected, drawn);
     await tip.waitFor();

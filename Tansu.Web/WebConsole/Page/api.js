@@ -37,7 +37,7 @@ async function send(path, parameters, options) {
         if (answer.errors.length === 0) return answer;
         if (response.status === 401) wantsToken = /^Bearer/.test(response.headers.get('WWW-Authenticate'));
         if (response.status !== 429 || attempt === 3) {
-            const details = { status: response.status, notices: answer.notices };
+            const details = { status: response.status, answer };
             throw Object.assign(new Error(answer.errors.join('; ')), details);
         }
         await sleep(attempt * 500);

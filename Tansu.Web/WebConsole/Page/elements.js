@@ -1,5 +1,5 @@
 // Makes the elements that all pages share. Every text becomes a text node, never HTML.
-import { sentence, visible } from './format.js';
+import { sentence, time, visible } from './format.js';
 import { address } from './place.js';
 
 // Makes an element such as `div.row.wide`. A plain object before the children has its properties.
@@ -37,6 +37,8 @@ export const badge = (text, tone = '') => element(`span.badge${tone}`, text);
 export const note = (...text) => element('p.muted', text);
 export const problem = () => element('p', { role: 'alert' });
 export const field = (label, properties, tag = 'input') => element('label', label, element(tag, properties));
+export const timeField = (label, name, required = true) => element('label.wide', label,
+    element('input', { name, required, autocapitalize: 'none', placeholder: `-10m or ${time(Date.now())}` }));
 export const check = (label, name, value) =>
     element('label.check', element('input', { type: 'checkbox', name, value }), label);
 
@@ -82,8 +84,8 @@ export function ask(heading, fields, action, submit) {
 }
 
 // Asks whether to do something. Cancel has the focus, so that a second press of Enter changes nothing.
-export function agree(heading, contents, action, submit) {
-    ask(heading, contents, action, submit).lastChild.lastChild.focus();
+export function agree(heading, contents, action, submit, dismissal = 'Cancel') {
+    Object.assign(ask(heading, contents, action, submit).lastChild.lastChild, { textContent: dismissal }).focus();
 }
 
 export const copyButton = (label, text) => button(label, async ({ target }) => {

@@ -42,9 +42,41 @@ export const visible = text => text.replace(INVISIBLE, character => `\\u${hex(ch
 
 export const sentence = text => visible(text.charAt(0).toUpperCase() + text.slice(1));
 
-// Swedish has the order of ISO 8601, in the visitor's time zone.
-export const time = ms => (ms < 0 ? '–' : new Date(ms).toLocaleString('sv'));
-export const clock = ms => new Date(ms).toLocaleTimeString('sv');
+function zoneOf(date) {
+    const minutes = -date.getTimezoneOffset();
+    const hours = new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
+    return minutes === 0 ? 'Z' : `${minutes < 0 ? '-' : '+'}${hours}`;
+}
+
+// Writes the visitor's local time with its zone, as the command line reads it. Swedish has the order of ISO 8601.
+export function time(ms) {
+    const date = new Date(ms);
+    return date >= 0 ? date.toLocaleString('sv').replace(' ', 'T') + zoneOf(date) : '–';
+}
+
+export const exactTime = ms => (ms % 1000 ? time(ms).replace(/T.{8}/, `$&.${`00${ms % 1000}`.slice(-3)}`) : time(ms));
+export const clock = ms => time(ms).split('T').at(-1);
+
+const UNIT_MS = { s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
+
+// Reads a time as the command line does. Without a zone that means UTC, but a visitor may well mean local time.
+export function parseTime(typed) {
+    const text = typed.trim().replace(' UTC', 'Z');
+    const [, amount, unit] = text.match(/^-(\d+(?:\.\d+)?)([smhdw])$/) ?? [];
+    if (unit) return Math.round(Date.now() - amount * UNIT_MS[unit]);
+    const [, digits] = text.match(/^@?(\d{10}|\d{13})$/) ?? [];
+    if (digits) return digits.length === 10 ? digits * 1000 : +digits;
+    const [, day, hours = '00:00', zone = ''] =
+        text.match(/^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:[\d:.]+) ?(Z|[+-]\d\d:?\d\d)?)?$/) ?? [];
+    const ms = Date.parse(`${day}T${hours}${zone}`);
+    if (!(ms >= 0) || !new Date(day).toISOString().startsWith(day)) {
+        throw new Error(`"${typed}" is not a time: write ${time(Date.now())}, or -10m for ten minutes ago`);
+    }
+    if (!zone && zoneOf(new Date(ms)) !== 'Z') {
+        throw new Error(`add a time zone: ${exactTime(ms)} is your local time, and ${day}T${hours}Z is UTC`);
+    }
+    return ms;
+}
 
 const quoted = word => (/^[\w.:/+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 

@@ -1,16 +1,21 @@
-// Shows groups with their members and lag, and resets their offsets.
-import { get } from './api.js';
+// Shows groups with their members and lag, resets their offsets, and deletes them.
+import { change, get } from './api.js';
 import { chart, plot, Trail } from './charts.js';
-import { agree, ask, badge, button, card, choice, element, field, link, note, reveal, title } from './elements.js';
-import { counted, duration, number, partitionsText, sentence, time } from './format.js';
+import {
+    agree, ask, badge, button, card, choice, element, field, link, note, reveal, rowButton, timeField, title,
+} from './elements.js';
+import { counted, duration, number, parseTime, partitionsText, sentence, time } from './format.js';
 import { address } from './place.js';
-import { shareCards } from './settings.js';
+import { firstOffset } from './record.js';
+import { shareCards, wayBack } from './settings.js';
 import { filtered, none, table } from './tables.js';
 import { topicHead } from './topics.js';
 import { progress, withoutFlags } from './waiting.js';
 
 // The page keeps an hour of lags for each of these partitions.
 const MAX_TRAILS = 1000;
+
+const MAX_STALLED = 3;
 
 const TARGETS = {
     earliest: 'the oldest record',
@@ -62,11 +67,13 @@ export function readers({ name: topic, live }) {
     return [topicHead(topic, 'readers', filter), list];
 }
 
-function confirmPlan(parameters, plan, onDone) {
+function confirmPlan(parameters, plan, onDone, action = 'Reset') {
     const work = progress();
     agree('Preview', [
         note(`Nothing has changed yet. These are the offsets of ${parameters.group}.`),
         ...(plan.notices ?? []).map(text => element('p.banner.warning', sentence(withoutFlags(text)))),
+        parameters.to === 'time' && parameters.value > Date.now()
+            && element('p.banner.warning', `${time(parameters.value)} is in the future, so this skips to the end.`),
         table(plan.groups[0].partitions, 'No partitions.', {
             Topic: row => row.topic,
             '#Partition': row => row.partition,
@@ -74,15 +81,18 @@ function confirmPlan(parameters, plan, onDone) {
             '#New': [row => row.new, number],
         }),
         work,
-    ], 'Reset', () => work.post('reset', parameters).then(onDone));
+    ], action, () => work.post('reset', parameters).then(onDone));
 }
 
 // Asks for a topic and further fields, and then shows the plan. `targetOf` makes `to` and `value` from the fields.
 function askForReset(heading, group, fields, targetOf, onDone) {
     const work = progress();
     const topicField = field('Topic', { name: 'topic', placeholder: 'all with committed offsets' });
-    return ask(heading, [topicField, ...fields, work], 'Show preview', async values => {
-        const parameters = { group, topic: values.topic || undefined, ...targetOf(values) };
+    const partitionField = field('Partition', { name: 'partition', type: 'number', min: 0, placeholder: 'all' });
+    const scope = element('div.row', topicField, partitionField);
+    return ask(heading, [scope, ...fields, work], 'Show preview', async values => {
+        const { topic, partition } = values;
+        const parameters = { group, topic: topic || undefined, partition: partition || undefined, ...targetOf(values) };
         confirmPlan(parameters, await work.get('reset', parameters), onDone);
     });
 }
@@ -96,9 +106,9 @@ export const resetAsOf = (group, timeMs) => askForReset(`Restore the offsets of 
 function reset(group, onDone) {
     const form = askForReset('Reset offsets', group, [
         choice('Move to', 'to', Object.entries(TARGETS)),
-        field('Time', { name: 'time', type: 'datetime-local', step: 1, required: true }),
+        timeField('Time', 'time'),
         field('Number', { name: 'amount', type: 'number', required: true }),
-    ], values => ({ to: values.to, value: values.time ? Date.parse(values.time) : values.amount }), onDone);
+    ], values => ({ to: values.to, value: values.time ? parseTime(values.time) : values.amount }), onDone);
     form.onchange = () => {
         reveal(form.time, ['time', 'as-of'].includes(form.to.value));
         reveal(form.amount, ['offset', 'shift'].includes(form.to.value));
@@ -106,51 +116,91 @@ function reset(group, onDone) {
     form.onchange();
 }
 
+function skip(group, { topic, partition, next }, onDone) {
+    ask('Skip a record', [
+        note(`Moves ${group} past its first uncommitted record in partition ${partition} of ${topic}. `,
+            'The record stays in the topic.'),
+        note('Stop the consumers first, and restart them afterwards.'),
+    ], 'Show preview', async () => {
+        const value = await firstOffset(topic, partition, next) + 1;
+        const parameters = { group, topic, partition, to: 'offset', value };
+        const plan = await get('reset', parameters);
+        if (plan.groups[0].partitions[0].committed >= value) throw new Error('the group has already passed it');
+        confirmPlan(parameters, plan, onDone, 'Skip');
+    });
+}
+
+const remove = group => agree(`Delete ${group}?`, [
+    note('This deletes its committed offsets. Consumers that join later start where auto.offset.reset says.'),
+    ...wayBack('Audit'),
+], 'Delete', () => change('DELETE', 'group', { group }).then(() => (location.hash = address('groups'))));
+
+const nextRecord = ({ topic, partition, next }, text) => link('record', topic, text, { partition, from: next });
+
+function stallBanners(rows, skipButton) {
+    const banners = rows.toSorted((one, other) => other.lagMs - one.lagMs).slice(0, MAX_STALLED).map(row =>
+        element('div.row.middle.banner.warning',
+            element('span.wide', `Partition ${row.partition} of ${row.topic} is stalled at offset ${row.next}, `,
+                `with a time lag of ${duration(row.lagMs)}.`),
+            nextRecord(row, 'Show the record'), skipButton(row)));
+    return [...banners, rows.length > MAX_STALLED && note(`In all, ${number(rows.length)} partitions are stalled.`)];
+}
+
 // Says how far a group is behind, and how its lag has changed in the last minute on this page.
-function lagSummary({ totalLag, lagMs }, lags) {
+function lagSummary({ totalLag, lagMs }, lags, isStalled) {
     if (!totalLag) return false;
     const first = lags.times.findIndex(at => at >= lags.times.at(-1) - 60_000);
     const spanMs = lags.times.at(-1) - lags.times[first];
     const growth = totalLag - (lags.values('total')[first] ?? totalLag);
-    const change = growth === 0
+    const trend = growth === 0
         ? 'The lag has not changed'
         : `The group has ${growth > 0 ? 'fallen behind by' : 'caught up by'} ${counted(Math.abs(growth), 'record')}`;
     return element('p', counted(totalLag, 'unread record'), lagMs > 0 && `, the oldest from ${duration(lagMs)} ago`, '. ',
-        spanMs > 0 && `${change} in the last ${duration(spanMs)}.`);
+        spanMs > 0 && !(isStalled && growth < 0) && `${trend} in the last ${duration(spanMs)}.`);
 }
 
-const withoutCommit = rows => rows.length > 0 && card('Partitions without a committed offset',
+const withoutCommit = (rows, skipButton) => rows.length > 0 && card('Partitions without a committed offset',
     note('These do not count as lag. The consumer’s auto.offset.reset decides whether it reads their records.'),
     table(rows, '', {
         Topic: row => link('records', row.topic),
         '#Partition': row => row.partition,
-        '#Records': [row => row.recordsWithoutCommit, number],
+        '#Records': [row => row.recordsWithoutCommit,
+            (count, row) => (count ? nextRecord(row, number(count)) : number(count))],
+        '#': row => row.memberId && row.recordsWithoutCommit > 0 && skipButton(row),
     }));
 
 export function group({ name, live }) {
     const lags = new Trail();
     const keyOf = row => `${row.topic} ${row.partition}`;
+    const skipButton = row => rowButton('Skip…', `offset ${row.next} of ${row.topic}:${row.partition}`,
+        () => skip(name, row, details.refresh));
+    const stalledAt = new Map();
     const details = live(async () => {
         const [described] = (await get('group', { group: name })).groups;
         const committed = described.offsets.filter(row => row.committed !== null);
         const others = described.offsets.filter(row => row.committed === null).concat(described.otherPartitions);
         const trailed = committed.slice(0, MAX_TRAILS).map(row => [keyOf(row), row.lag]);
         lags.add([['total', described.totalLag], ...trailed]);
+        // A commit of the same offset makes no progress.
+        for (const row of committed.filter(one => one.stalled)) stalledAt.set(keyOf(row), row.next);
+        const stalled = committed.filter(row => stalledAt.get(keyOf(row)) === row.next);
         return [
             element('p.muted', state(described), ' ', [...kindOf(described), described.assignor].filter(Boolean).join(' · ')),
-            lagSummary(described, lags),
+            ...stallBanners(stalled, skipButton),
+            lagSummary(described, lags, stalled.length > 0),
             chart('Lag', lags.times, { records: lags.values('total') }, number),
             card('Partitions', table(committed, 'No committed offsets.', {
                 Topic: row => link('records', row.topic),
                 '#Partition': row => row.partition,
                 '#Lag': [row => row.lag, number],
                 'Over time': [null, (_, row) => plot(keyOf(row), lags.times, { lag: lags.values(keyOf(row)) }, number)],
-                '#Committed': [row => row.committed, number],
+                '#Committed': [row => row.committed, (at, row) => (row.lag ? nextRecord(row, number(at)) : number(at))],
                 '#End': [row => row.latest, number],
                 '#Time lag': [row => row.lagMs, duration],
                 '#Last commit': [row => row.commitTimeMs ?? -1, time],
+                '#': row => row.lag > 0 && described.type !== 'share' && skipButton(row),
             })),
-            withoutCommit(others),
+            withoutCommit(others, skipButton),
             card('Members', table(described.members, 'No members.', {
                 Client: member => member.clientId,
                 Host: member => member.host,
@@ -160,5 +210,6 @@ export function group({ name, live }) {
             described.type === 'share' && await shareCards(name, () => details.refresh()),
         ];
     });
-    return [title(name, button('Reset offsets', () => reset(name, details.refresh))), details];
+    const resetting = button('Reset offsets', () => reset(name, details.refresh));
+    return [title(name, resetting, button('Delete group', () => remove(name), '.bad')), details];
 }

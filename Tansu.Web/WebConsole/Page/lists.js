@@ -1,6 +1,6 @@
 // Shows the pages that are only lists: tables in the lake, transactions, and warnings.
 import { get } from './api.js';
-import { badge, card, link, note, title } from './elements.js';
+import { badge, card, copyButton, element, link, note, title } from './elements.js';
 import { bytes, duration, number, partitionsText, time } from './format.js';
 import { filtered, none, table } from './tables.js';
 
@@ -14,7 +14,7 @@ const listOf = path => async () => (await get(path))[path];
 
 const NO_TABLES = "No tables. Set tansu.lake in a topic's settings to create one.";
 
-export const tables = listPage('Tables', null, listOf('tables'), NO_TABLES, {
+const TABLE_COLUMNS = {
     Topic: row => link('records', row.topic),
     Format: row => `${row.format}, ${row.mode}`,
     '#Lag': [row => row.lag, number],
@@ -24,7 +24,20 @@ export const tables = listPage('Tables', null, listOf('tables'), NO_TABLES, {
     '#Dead letters': [row => row.deadLetters, (count, row) => count && link('letters', row.topic, number(count))],
     '#Last commit': [row => row.lastCommitMs ?? -1, time],
     Location: row => (row.problem ? [badge('problem', '.bad'), ' ', row.problem] : row.location),
-});
+};
+
+const queryCard = ({ topic, python }) => card(`Query ${topic} in Python`,
+    element('div.row.command', element('pre.wide', python), copyButton('Copy', python)));
+
+// Shows how to query the first table that the filter keeps.
+export function tables({ live }) {
+    const [filter, list] = filtered(live, () => get('tables'), ({ tables: all, queries }, keep) => {
+        const rows = keep(all);
+        const query = queries.find(({ topic }) => topic === rows[0]?.topic);
+        return [card(null, table(rows, none(all, NO_TABLES), TABLE_COLUMNS)), query && queryCard(query)];
+    });
+    return [title('Tables', filter), list];
+}
 
 // Reading a table costs requests to the lake, so this page does not renew itself.
 export const letters = ({ name: topic, once }) => [

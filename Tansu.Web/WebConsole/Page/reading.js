@@ -4,6 +4,7 @@ import { get } from './api.js';
 export const PAGE_RECORDS = 50;
 const MAX_WINDOW = 20_000;
 const MAX_LIMIT = 100;
+const CLOCK_SKEW_MS = 60_000;
 
 // A line of the list shows less than this of a record.
 const LINE_BYTES = 512;
@@ -23,8 +24,8 @@ export class Reading {
         this.query = query;
         this.isBackwards = isBackwards;
         const unread = ranges.filter(isUnread);
-        // Of many partitions, most have no record on the first page. Two records of each tell which.
-        const share = Math.max(2, Math.min(PAGE_RECORDS + 1, Math.ceil(2 * PAGE_RECORDS / unread.length)));
+        // Of many partitions, most have no record on the first page. Three records of each tell which.
+        const share = Math.max(3, Math.min(PAGE_RECORDS + 1, Math.ceil(2 * PAGE_RECORDS / unread.length)));
         const window = query.search ? MAX_LIMIT : share;
         this.#ranges = unread.map(range => ({ ...range, found: [], window }));
         this.#total = this.#left;
@@ -49,21 +50,30 @@ export class Reading {
     // Returns the next record, or else reads on and returns nothing. An aborted step loses no record.
     async step(signal) {
         const ready = this.#ranges.filter(range => range.found.length > 0);
-        const empty = this.#ranges.filter(range => range.found.length === 0 && isUnread(range));
+        // A range's next record alone may be a late one, so a list ranks the range by at least two.
+        const least = this.query.search ? 1 : 2;
+        const empty = this.#ranges.filter(range => range.found.length < least && isUnread(range));
         // A search shows each match at once, since other partitions may have none for long.
         if (empty.length > 0 && !(this.query.search && ready.length > 0)) {
-            await this.#read([...empty, ...this.#soonEmpty(ready)], signal);
+            await this.#read([...new Set([...empty, ...this.#soonEmpty(ready)])], signal);
             return undefined;
         }
-        const rankOf = range => this.#rank(range.found[0]);
-        return ready.reduce((best, range) => (rankOf(range) < rankOf(best) ? range : best)).found.shift();
+        const ranks = ready.map(range => this.#rankOfRange(range));
+        return ready[ranks.indexOf(ranks.reduce((best, rank) => Math.min(best, rank)))].found.shift();
+    }
+
+    // A late record, or forwards one from the future, takes the rank of those after it. Otherwise it would hide them.
+    #rankOfRange({ found }) {
+        const latestMs = Date.now() + CLOCK_SKEW_MS;
+        const ahead = found.filter(record => record.timestamp <= latestMs).slice(0, this.isBackwards ? undefined : 1);
+        return Math.min(...[found[0], ...ahead].map(record => this.#rank(record)));
     }
 
     // Finds the ranges that the next page may use up, so that they share a request.
     #soonEmpty(ready) {
         const found = ready.flatMap(range => range.found).sort((one, other) => this.#rank(one) - this.#rank(other));
         const next = new Set(found.slice(0, PAGE_RECORDS));
-        return ready.filter(range => isUnread(range) && next.has(range.found.at(-1)));
+        return ready.filter(range => isUnread(range) && next.has(range.found.at(-2)));
     }
 
     // Partitions can only be read forwards, so a backward range gathers a window before its end, piece by piece.

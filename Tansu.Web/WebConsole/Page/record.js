@@ -1,8 +1,9 @@
 // Shows one record: as a line that opens to its key, value and headers, and as a page of its own.
 import { get } from './api.js';
-import { button, card, choice, copyButton, element, fill, link, note, problem } from './elements.js';
+import { button, card, choice, copyButton, element, fill, link, note, problem, unbroken } from './elements.js';
 import { bytes, hex, number, readCommand, sentence, time } from './format.js';
 import { remember } from './place.js';
+import { resend } from './resend.js';
 import { table } from './tables.js';
 import { topicHead } from './topics.js';
 
@@ -23,6 +24,12 @@ export const formatChoices = () => [choice('Key as', 'keyAs', FORMATS), choice('
 export const formatsOf = ({ keyAs, valueAs }) => ({ keyAs: keyAs || undefined, valueAs: valueAs || undefined });
 
 const hexOf = base64 => [...atob(base64)].map(byte => hex(byte, 2)).join(' ');
+
+// Shows the letters that a producer has escaped in its JSON. With `hasLines`, line breaks and tabs too.
+const unescaped = (json, hasLines) => json.replace(/\\(?:u([0-9a-fA-F]{4})|r\\n|.)/g, (escape, code) => {
+    if (code) return parseInt(code, 16) > 0xa0 ? String.fromCharCode(parseInt(code, 16)) : escape;
+    return (hasLines && { n: '\n', t: '\t' }[escape.at(-1)]) || escape;
+});
 
 function textOf(owner, name) {
     const base64 = owner[`${name}Base64`];
@@ -47,12 +54,12 @@ function branch(tokens, label, depth) {
     const before = tokens.length;
     const token = tokens.pop();
     if (token !== '{' && token !== '[') {
-        return element('div', label, folded(token, token[0] === '"' ? 'span.string' : 'span.literal'));
+        return element('div', label, folded(unescaped(token, true), token[0] === '"' ? 'span.string' : 'span.literal'));
     }
     if (depth > MAX_DEPTH) throw new RangeError('too deep');
     const children = [];
     while (!'}]'.includes(tokens.at(-1))) {
-        children.push(branch(tokens, token === '{' ? `${tokens.pop().slice(1, -1)}: ` : '', depth + 1));
+        children.push(branch(tokens, token === '{' ? `${unescaped(tokens.pop().slice(1, -1))}: ` : '', depth + 1));
     }
     const open = before - tokens.length <= FOLDED_TOKENS || (depth === 0 && children.length <= FOLDED_LINES);
     const summary = element('summary', label, element('span.muted', token, children.length, tokens.pop()));
@@ -82,6 +89,13 @@ function fieldOf(record, name, format) {
         tree || plain());
 }
 
+function headerValue(header) {
+    if (header.number === undefined) {
+        return header.value ? folded(header.value.replaceAll('\r\n', '\n'), 'pre') : textOf(header, 'value');
+    }
+    return element('pre', header.number, header.key.endsWith('timestamp') && ` (${time(+header.number)})`);
+}
+
 async function download(topic, { partition, offset }, part) {
     const href = URL.createObjectURL(await get('download', { topic, partition, offset, part }));
     element('a', { href, download: `${topic.slice(0, 150)}-${partition}-${offset}.${part}` }).click();
@@ -96,6 +110,19 @@ async function readWhole({ topic, formats }, { partition, offset }) {
     return { ...record, partition };
 }
 
+// Finds the offset of the first record at or after an offset, past transaction markers and compaction gaps.
+export async function firstOffset(topic, partition, from) {
+    const { records: [first], next, end, skipped } =
+        await get('records', { topic, partition, from, limit: 1, bytes: 0 });
+    if (skipped > 0) throw new Error('the next batch is too large for the console: use the command line');
+    if (first) return first.offset;
+    if (next >= end || next <= from) throw new Error(`there is no committed record from offset ${from} on`);
+    return firstOffset(topic, partition, next);
+}
+
+const resendOne = (topic, { partition, offset }) => resend('Resend a record',
+    `Copies offset ${offset} of partition ${partition}.`, { topic }, [{ partition, from: offset, to: offset + 1 }]);
+
 function details({ topic, formats, listener }, record, ...actions) {
     const failure = problem();
     const saving = part => record[`${part}Size`] !== null && button(`Download the ${part}`,
@@ -103,13 +130,13 @@ function details({ topic, formats, listener }, record, ...actions) {
     return [
         fieldOf(record, 'key', formats.keyAs),
         fieldOf(record, 'value', formats.valueAs),
-        table(record.headers, 'No headers.', { Header: header => textOf(header, 'key'), Value: header => textOf(header, 'value') }),
+        table(record.headers, 'No headers.', { Header: header => unbroken(textOf(header, 'key')), Value: headerValue }),
         record.cut && note('The record is truncated here. Download the key or value to see all of it.'),
         failure,
         element('div.row.middle',
             copyButton('Copy as a command', readCommand(listener, topic, record.partition, record.offset)),
             !record.cut && record.value != null && copyButton('Copy the value', record.value),
-            saving('key'), saving('value'), actions),
+            saving('key'), saving('value'), button('Resend…', () => resendOne(topic, record)), actions),
     ];
 }
 
@@ -128,8 +155,9 @@ export function recordLine(source, listed) {
             fill(body, note(sentence(error.message)));
         }
     }
-    const cell = (selector, name) =>
-        element(selector, listed[`${name}Problem`] && element('i.muted', 'not decoded: '), textOf(listed, name));
+    const isJson = name => source.formats[`${name}As`] !== 'text' && /^[{["]/.test(listed[name] ?? '');
+    const cell = (selector, name) => element(selector, listed[`${name}Problem`] && element('i.muted', 'not decoded: '),
+        isJson(name) ? unescaped(listed[name]) : textOf(listed, name));
     return element('details.record', { ontoggle },
         element('summary',
             element('span.muted', time(listed.timestamp)),
@@ -140,17 +168,18 @@ export function recordLine(source, listed) {
 }
 
 export function record({ name: topic, parameters, session }) {
-    const { partition, offset } = parameters;
+    const { partition, from } = parameters;
     const content = card(null, note('Loading…'));
     const form = element('form.row.middle', formatChoices(),
-        link('records', topic, 'Records from here', { start: 'offset', first: offset, partition }));
+        link('records', topic, 'Records from here', { start: 'offset', first: parameters.offset ?? from, partition }));
     let newest;
     async function show() {
         const formats = formatsOf(Object.fromEntries(new FormData(form)));
         const source = newest = { topic, formats, listener: session.listeners[0] };
         remember(source.formats);
-        const shown = await readWhole(source, parameters).then(
-            found => [element('h2', `Partition ${partition}, offset ${offset} · ${time(found.timestamp)}`),
+        const finding = Promise.resolve(parameters.offset ?? firstOffset(topic, partition, from));
+        const shown = await finding.then(offset => readWhole(source, { partition, offset })).then(
+            found => [element('h2', `Partition ${partition}, offset ${found.offset} · ${time(found.timestamp)}`),
                 ...details(source, found)],
             error => element('p', { role: 'alert' }, sentence(error.message)));
         if (source === newest) fill(content, shown);

@@ -1,10 +1,13 @@
 // Browses, searches and follows the records of a topic, and writes one.
 import { change, get, pause } from './api.js';
-import { ask, button, card, check, choice, element, field, fill, problem, reveal } from './elements.js';
-import { counted, sentence, time } from './format.js';
+import {
+    agree, ask, button, card, check, choice, element, field, fill, note, problem, reveal, timeField,
+} from './elements.js';
+import { counted, exactTime, parseTime, sentence } from './format.js';
 import { remember } from './place.js';
 import { PAGE_RECORDS, Reading, readPieces } from './reading.js';
 import { formatChoices, formatsOf, recordHeadings, recordLine } from './record.js';
+import { resend } from './resend.js';
 import { heldBack, pairs, topicHead } from './topics.js';
 
 const STARTS = [['', 'the newest'], ['oldest', 'the oldest'], ['offset', 'an offset'], ['time', 'a time']];
@@ -32,16 +35,23 @@ function write(topic, onWritten) {
     const form = ask('Produce a record', [
         field('Key', { name: 'key', placeholder: 'null' }),
         field('Value', { name: 'value', rows: 6 }, 'textarea'),
+        check('Tombstone', 'tombstone', 'true'),
         choices,
         field('Headers, one per line', { name: 'headers', placeholder: 'source=console' }, 'textarea'),
         field('Partition', { name: 'partition', type: 'number', min: 0, placeholder: 'by key' }),
-    ], 'Produce', async ({ key, value, partition, headers }) => {
+    ], 'Produce', async ({ key, value = null, partition, headers, tombstone }) => {
         await loading;
         const [keySubject, valueSubject] = [form.keySubject, form.valueSubject].map(chosen => chosen?.value || undefined);
         const record = { key: key || null, value, partition, headers: pairs(headers).map(([key, value]) => ({ key, value })) };
-        await change('POST', 'records', { topic, keySubject, valueSubject }, record);
-        onWritten();
+        const produce = () => change('POST', 'records', { topic, keySubject, valueSubject }, record).then(onWritten);
+        if (!tombstone) return produce();
+        agree('Send a tombstone?',
+            [note(`In a compacted topic, this deletes all earlier records with the key ${key}.`)], 'Send', produce);
     });
+    form.tombstone.onchange = ({ target }) => {
+        reveal(form.value, !target.checked);
+        form.key.required = target.checked;
+    };
 }
 
 // Makes the form, filled from the address.
@@ -56,8 +66,8 @@ function rangeForm(parameters, onSubmit, ...buttons) {
             choice('From', 'start', STARTS),
             field('First offset', { name: 'first', type: 'number', min: 0, required: true }),
             field('Last offset', { name: 'last', type: 'number', min: 0, placeholder: 'the end' }),
-            field('Since', { name: 'since', type: 'datetime-local', step: 1, required: true }),
-            field('Until', { name: 'until', type: 'datetime-local', step: 1 }),
+            timeField('Since', 'since'),
+            timeField('Until', 'until', false),
             field('Partition', { name: 'partition', type: 'number', min: 0, max: 999999, placeholder: 'all' }),
             formatChoices(),
             check('Match case', 'exact', 'true')));
@@ -65,7 +75,7 @@ function rangeForm(parameters, onSubmit, ...buttons) {
     for (const input of inputs.filter(({ name }) => Object.hasOwn(parameters, name))) {
         const value = parameters[input.name];
         if (input.type === 'checkbox') input.checked = true;
-        else input.value = TIMES.includes(input.name) ? time(+value).replace(' ', 'T') : value;
+        else input.value = TIMES.includes(input.name) && /^(?!\d{10}$)\d+$/.test(value) ? exactTime(+value) : value;
     }
     function arrange() {
         for (const input of [form.first, form.last]) reveal(input, form.start.value === 'offset');
@@ -77,8 +87,12 @@ function rangeForm(parameters, onSubmit, ...buttons) {
     };
     form.onsubmit = event => {
         event.preventDefault();
-        const asked = askedBy(form);
-        remember(Object.fromEntries(inputs.map(({ name }) => [name, asked[name]])), true);
+        try {
+            const asked = askedBy(form);
+            remember(Object.fromEntries(inputs.map(({ name }) => [name, asked[name]])), true);
+        } catch {
+            // The list reads the form too, and shows why a time is invalid.
+        }
         onSubmit();
     };
     arrange();
@@ -87,7 +101,7 @@ function rangeForm(parameters, onSubmit, ...buttons) {
 
 // Reads the form. Times are milliseconds, so that an address means the same in every time zone.
 const askedBy = form => Object.fromEntries([...new FormData(form)].filter(([, value]) => value !== '')
-    .map(([name, value]) => [name, TIMES.includes(name) ? Date.parse(value) : value]));
+    .map(([name, value]) => [name, TIMES.includes(name) ? parseTime(value) : value]));
 
 // Finds the ranges to read, which end before the records that open transactions hold back.
 async function rangesOf(topic, { partition, first, last, since, until }, signal) {
@@ -109,6 +123,7 @@ class RecordList {
     #job;
     #query;
     #reading;
+    #ranges;
     lines = element('div');
     failure = problem();
     status = element('span.muted.wide', { role: 'status' });
@@ -116,6 +131,7 @@ class RecordList {
     stop = button('Stop', () => this.#job.abort());
     more = button('More', () => this.#run(signal => this.#readPage(signal)));
     following = button('Follow', () => (this.isFollowing ? this.#job.abort() : this.#run(signal => this.#follow(signal), true)));
+    resending = button('Resend all…', () => this.#resend(), '.small');
     held = element('div.stack', { hidden: true });
 
     constructor(topic, parameters, listener, leaving) {
@@ -134,9 +150,17 @@ class RecordList {
             const asked = this.#begin();
             const { ranges, heldBy } = await rangesOf(this.topic, asked, signal);
             this.#showHeld(heldBack(ranges, heldBy));
+            this.#ranges = ranges;
             this.#reading = new Reading(this.#query, ranges, !asked.start);
             await this.#readPage(signal);
         });
+    }
+
+    #resend() {
+        const { search } = this.#query;
+        const which = search ? `all records that contain "${search}"` : 'all records';
+        resend('Resend records', `Copies ${which} in the list's range, including further pages.`,
+            this.#query, this.#ranges);
     }
 
     // Empties the list, and takes what the form asks for.
@@ -165,7 +189,7 @@ class RecordList {
         this.failure.textContent = '';
         this.status.textContent = 'Reading…';
         this.following.ariaPressed = this.progress.hidden = this.stop.hidden = follows;
-        this.more.hidden = true;
+        this.more.hidden = this.resending.hidden = true;
         try {
             await work(job.signal);
         } catch (error) {
@@ -179,6 +203,7 @@ class RecordList {
         this.following.ariaPressed = false;
         this.progress.hidden = this.stop.hidden = true;
         this.more.hidden = !reading || reading.isDone;
+        this.resending.hidden = !reading || this.lines.childElementCount === 0;
         this.status.textContent = [
             counted(this.lines.childElementCount, 'record'),
             reading?.query.search && `${Math.floor(100 * reading.progress)} % searched`,
@@ -244,6 +269,7 @@ export function records({ name: topic, parameters, session, signal }) {
         list.form,
         list.failure,
         list.held,
-        card(null, element('div.row', list.status, list.progress, list.stop), element('div', recordHeadings(), list.lines), list.more),
+        card(null, element('div.row.middle', list.status, list.progress, list.stop, list.resending),
+            element('div', recordHeadings(), list.lines), list.more),
     ];
 }

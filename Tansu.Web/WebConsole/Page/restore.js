@@ -1,6 +1,6 @@
 // Undeletes a topic, or restores it as it was at a time, after showing the plan.
-import { agree, ask, element, field, note } from './elements.js';
-import { bytes, counted, number, time } from './format.js';
+import { agree, ask, element, field, note, timeField } from './elements.js';
+import { bytes, counted, number, parseTime, time } from './format.js';
 import { address } from './place.js';
 import { progress } from './waiting.js';
 
@@ -47,11 +47,11 @@ export function restore(topic, timeMs) {
     ask(`Restore ${topic}`, [
         note(`Creates a new topic from ${topic} as it was just before ${timeMs ? time(timeMs) : 'a point in time'}. `,
             'Existing records are not changed.'),
-        !timeMs && field('Time', { name: 'typed', type: 'datetime-local', step: 1, required: true }),
+        !timeMs && timeField('Time', 'typed'),
         nameField(`${topic}-restored`),
         work,
     ], 'Show preview', async ({ as, typed }) => {
-        const parameters = { topic, as, at: timeMs ?? Date.parse(typed) };
+        const parameters = { topic, as, at: timeMs ?? parseTime(typed) };
         confirmPlan('Restore', parameters, await work.get('restore', parameters));
     });
 }

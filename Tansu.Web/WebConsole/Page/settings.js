@@ -1,7 +1,8 @@
-// Shows and changes the settings of a topic or a share group, and deletes a topic.
+// Shows and changes the settings of a topic or a share group, and empties or deletes a topic.
 import { change, get } from './api.js';
 import { agree, ask, badge, button, card, choice, element, field, link, note, rowButton } from './elements.js';
 import { bytes, counted, duration, number, sentence, sizeWithUnit, timeWithUnit } from './format.js';
+import { address } from './place.js';
 import { filtered, table } from './tables.js';
 import { lacksUnit, topicHead, unitWarning } from './topics.js';
 import { progress } from './waiting.js';
@@ -118,26 +119,38 @@ function lossOf(topic) {
 }
 
 // Tells whether the deletion can be undone. The first sentence stays for a user who may not ask about the history.
-function wayBack() {
+export function wayBack(page) {
     const way = note(
         'It can be undone only if the cluster has a recovery window, by a user with Alter on the cluster.');
     const work = progress();
     work.get('history').then(({ lengthMs }) => {
         way.textContent = lengthMs > 0
-            ? `For ${duration(lengthMs)} you can undo this under "Deleted topics".`
+            ? `For ${duration(lengthMs)} you can undo this under "${page}".`
             : 'The cluster has no recovery window, so this cannot be undone.';
     }, () => {});
     return [way, work];
 }
 
-const remove = topic => ask(`Delete ${topic}`, [
+const destroy = (action, topic, remarks, submit) => ask(`${action} ${topic}`, [
     lossOf(topic),
-    ...wayBack(),
+    ...remarks,
     field("Type the topic's name", { name: 'typed', autocomplete: 'off' }),
-], 'Delete', async ({ typed }) => {
+], action, async ({ typed }) => {
     if (typed !== topic) throw new Error('the name does not match');
+    await submit();
+});
+
+const remove = topic => destroy('Delete', topic, wayBack('Deleted topics'), async () => {
     await change('DELETE', 'topics', { topic });
     location.hash = '#topics';
+});
+
+const empty = topic => destroy('Empty', topic, [
+    note('The topic and its settings stay.'),
+    ...wayBack('Audit'),
+], async () => {
+    await change('POST', 'empty', { topic });
+    location.hash = address('records', topic);
 });
 
 export function settings({ name: topic, live }) {
@@ -151,7 +164,9 @@ export function settings({ name: topic, live }) {
             card('Other settings', rows(matching(others.filter(config => !isOwn(config))))),
         ];
     });
-    return [topicHead(topic, 'settings', filter, button('Delete topic', () => remove(topic), '.bad')), list];
+    const actions =
+        [button('Empty topic', () => empty(topic), '.bad'), button('Delete topic', () => remove(topic), '.bad')];
+    return [topicHead(topic, 'settings', filter, ...actions), list];
 }
 
 const valueOf = (configs, name) => configs.find(config => config.name === name)?.value;

@@ -4,8 +4,8 @@ import { element, fill } from './elements.js';
 import { duration, sentence } from './format.js';
 
 // The broker words its sentences for the command line, whose flags are fields here.
-export const withoutFlags = text =>
-    text.replace(' (POLICY_VIOLATION)', '.').replace(' with --as', '').replace('with --topic', 'in the field Topic');
+export const withoutFlags = text => text.replace(' (POLICY_VIOLATION)', '.').replace(' with --as', '')
+    .replace('with --topic', 'in the field Topic').replace(/ with --to \(\w+\)/, '');
 
 // Makes a line for the progress. Its `get` and `post` ask until the work is done, or the line has left the page.
 export function progress(remark = '') {
@@ -23,7 +23,7 @@ export function progress(remark = '') {
                 line.hidden = false;
             }
         } catch (error) {
-            error.message = withoutFlags([error.message, ...(error.notices ?? []).map(sentence)].join('. '));
+            error.message = withoutFlags([error.message, ...(error.answer?.notices ?? []).map(sentence)].join('. '));
             throw error;
         } finally {
             line.hidden = true;

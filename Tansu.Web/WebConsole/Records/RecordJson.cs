@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Unicode;
 using Tansu.Codec.Records;
+using Tansu.Tool.Records;
 using Tansu.Tool.Terminal;
 
 namespace Tansu.Web.WebConsole;
@@ -30,6 +31,11 @@ internal sealed class RecordJson(Utf8JsonWriter json, int shownBytes)
             json.WriteStartObject();
             WriteField("key", headers.Current.Key, ref leftBytes);
             WriteField("value", headers.Current.Value, ref leftBytes);
+            if (DeadLetterHeaders.NumberOf(headers.Current) is { } number)
+            {
+                json.WriteString("number", number);
+            }
+
             json.WriteEndObject();
         }
 

@@ -2,6 +2,7 @@ using System.Globalization;
 using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
+using Tansu.Tool.Resending;
 using Tansu.Web.Http;
 
 namespace Tansu.Web.WebConsole;
@@ -27,6 +28,10 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
     private const int PieceBytes = 512 * 1024;
     private const int AllPiecesBytes = 8 * PieceBytes;
     private const int PieceAnswerBytes = 48 * 1024;
+    private const int MaxCopies = 1000;
+
+    /// <summary>A stored header of two bytes takes a hundred as a copy.</summary>
+    private const int MaxCopiedHeaders = 50 * MaxCopies;
 
     private readonly string _topic = request.Required("topic");
 
@@ -74,6 +79,25 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
         }
 
         answer.Json.WriteEndArray();
+    }
+
+    /// <summary>Copies the matches in a piece of one partition, and returns the offset at which to continue.</summary>
+    public async Task<long> CopyAsync(KafkaClient client, Queue<RecordCopy> copies, CancellationToken cancellationToken)
+    {
+        var range = RangeFrom("from") with { To = request.Number("to", 0, long.MaxValue) };
+        var source = new TopicPartition(_topic, range.Partition);
+        var target = request.Parameter("target");
+        var headers = 0L;
+        var scan = new RecordScan(request, answer.Json, schemas, new(maxBytes, PieceBytes, PieceAnswerBytes))
+        {
+            OnMatch = (record, codec) => copies.Enqueue((headers += record.Headers.Count) <= MaxCopiedHeaders
+                ? new(source, record, codec, target)
+                : throw ConsoleException.TooLarge()),
+        };
+        using var reply = await FetchAsync(client, [range], PieceBytes, PieceBytes, cancellationToken);
+        var data = PartitionsOf(reply.Message)[0];
+        var (next, skipped) = await scan.ScanAsync(range, data, MaxCopies, cancellationToken);
+        return skipped > 0 ? throw ConsoleException.TooLarge() : next >= data.LastStableOffset ? range.To : next;
     }
 
     /// <summary>Answers the stored bytes of a record's key or value as a file.</summary>

@@ -1,9 +1,9 @@
-using System.Buffers;
 using System.Text;
 using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
+using Tansu.Tool.Records;
 using Tansu.Web.Http;
 
 namespace Tansu.Web.WebConsole;
@@ -36,10 +36,9 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
     private readonly long _limit = request.Number("limit", 1, 500, 100);
     private readonly FieldFormat _keyFormat = FieldFormats.Parse(request, "keyAs");
     private readonly FieldFormat _valueFormat = FieldFormats.Parse(request, "valueAs");
-    private readonly string? _caseless = request.Parameter("ignoreCase") == "true" ? request.Parameter("search") : null;
-    private readonly byte[] _search =
-        Encoding.UTF8.GetBytes(request.Parameter("search") ?? "") is { Length: <= MaxSearchBytes } search
-            ? search
+    private readonly TextSearch _search =
+        (request.Parameter("search") ?? "") is var search && Encoding.UTF8.GetByteCount(search) <= MaxSearchBytes
+            ? new(search, ignoresCase: request.Parameter("ignoreCase") == "true")
             : throw new FormatException($"search must be at most {MaxSearchBytes} bytes");
 
     private readonly ShownFields? _decoder =
@@ -52,6 +51,9 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
     private long _to;
     private long _recordsLeft;
     private long _skipped;
+
+    /// <summary>Gets each match as it is stored, in place of the JSON. The bytes are valid during the call.</summary>
+    public Action<Record, CompressionCodec>? OnMatch { get; init; }
 
     /// <summary>Whether the request has had its share of work, so that no further partition is begun.</summary>
     public bool IsSpent => IsFull || _scannedBytes + (_passedBytes / PassedFactor) >= limits.ScannedBytes;
@@ -67,8 +69,19 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
     public async Task WriteAsync(
         RecordRange range, FetchResponse.PartitionData data, CancellationToken cancellationToken)
     {
-        (_next, _to, _recordsLeft, _skipped) = (range.From, range.To, _limit, 0);
         json.WriteStartArray("records");
+        var (next, skipped) = await ScanAsync(range, data, _limit, cancellationToken);
+        json.WriteEndArray();
+        json.WriteNumber("next", next);
+        json.WriteNumber("end", data.LastStableOffset);
+        json.WriteNumber("skipped", skipped);
+    }
+
+    /// <summary>Scans a piece. Returns the offset at which to continue, and the number of unreadable offsets.</summary>
+    public async Task<(long Next, long Skipped)> ScanAsync(
+        RecordRange range, FetchResponse.PartitionData data, long maxMatches, CancellationToken cancellationToken)
+    {
+        (_next, _to, _recordsLeft, _skipped) = (range.From, range.To, maxMatches, 0);
         Scan(data);
         while (_decoder?.Awaited is { } lookup)
         {
@@ -78,19 +91,7 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
             Scan(data);
         }
 
-        json.WriteEndArray();
-        json.WriteNumber("next", Math.Min(_next, _to));
-        json.WriteNumber("end", data.LastStableOffset);
-        json.WriteNumber("skipped", _skipped);
-    }
-
-    private static bool ContainsInAnyCase(ReadOnlySpan<byte> bytes, string search)
-    {
-        var characters = ArrayPool<char>.Shared.Rent(bytes.Length);
-        var text = characters.AsSpan(0, Encoding.UTF8.GetChars(bytes, characters));
-        var contains = text.Contains(search, StringComparison.OrdinalIgnoreCase);
-        ArrayPool<char>.Shared.Return(characters);
-        return contains;
+        return (Math.Min(_next, _to), _skipped);
     }
 
     private void Scan(FetchResponse.PartitionData data)
@@ -130,7 +131,7 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
                 {
                     _passedBytes += reader.Next.Position - before.Position;
                 }
-                else if (!TryScan(reader.Current))
+                else if (!TryScan(reader.Current, header.Codec))
                 {
                     (_next, goesOn) = (reader.Current.Offset, false);
                 }
@@ -146,7 +147,7 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
         return goesOn;
     }
 
-    private bool TryScan(in Record record)
+    private bool TryScan(in Record record, CompressionCodec codec)
     {
         if (record.Offset >= _to || _recordsLeft == 0 || IsFull || !TryShow(record, true, out var key)
             || !TryShow(record, false, out var value))
@@ -155,10 +156,19 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
         }
 
         _hasScanned = true;
-        if (Matches(record, key, value))
+        if (!Matches(record with { Key = key.Bytes, Value = value.Bytes }))
+        {
+            return true;
+        }
+
+        _recordsLeft--;
+        if (OnMatch is null)
         {
             _writer.Write(record, key, value);
-            _recordsLeft--;
+        }
+        else
+        {
+            OnMatch(record, codec);
         }
 
         return true;
@@ -179,23 +189,17 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
         return true;
     }
 
-    // Looks at every field even after a match, so that all decompressed bytes count for the piece.
-    private bool Matches(in Record record, ShownField key, ShownField value)
+    // All decompressed bytes count for the piece, even those after a match.
+    private bool Matches(in Record shown)
     {
-        _scannedBytes += RecordBytes;
-        var matches = Matches(key.Bytes) | Matches(value.Bytes);
-        foreach (var header in record.Headers)
+        _scannedBytes += RecordBytes + BytesOf(shown.Key) + BytesOf(shown.Value);
+        foreach (var header in shown.Headers)
         {
-            matches |= Matches(header.Key) | Matches(header.Value);
+            _scannedBytes += BytesOf(header.Key) + BytesOf(header.Value);
         }
 
-        return matches;
-    }
+        return _search.Matches(shown);
 
-    private bool Matches(ReadOnlyMemory<byte>? field)
-    {
-        var bytes = field.GetValueOrDefault().Span;
-        _scannedBytes += bytes.Length + 1;
-        return bytes.IndexOf(_search) >= 0 || (_caseless is not null && ContainsInAnyCase(bytes, _caseless));
+        static int BytesOf(ReadOnlyMemory<byte>? field) => field.GetValueOrDefault().Length + 1;
     }
 }

@@ -3,19 +3,26 @@ using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
+using Tansu.Engine.Work;
 using Tansu.Tool.Records;
+using Tansu.Tool.Resending;
 using Tansu.Web.Http;
 
 namespace Tansu.Web.WebConsole;
 
-/// <summary>Writes one record for the console. The request is never repeated, so it needs no producer id.</summary>
+/// <summary>Writes records for the console. A request is never repeated, so it needs no producer id.</summary>
 internal static class RecordWriting
 {
     private const short LastVersionWithNames = 12;
 
     /// <summary>Writes the record in the request's body, and answers its partition and offset.</summary>
     public static async Task WriteAsync(
-        KafkaClient client, HttpRequest request, Utf8JsonWriter json, ConsoleSchemas schemas, CancellationToken cancellationToken)
+        KafkaClient client,
+        HttpRequest request,
+        Utf8JsonWriter json,
+        ConsoleSchemas schemas,
+        ConsoleAudit audit,
+        CancellationToken cancellationToken)
     {
         var topic = request.Required("topic");
         var record = new ParsedRecord();
@@ -37,19 +44,87 @@ internal static class RecordWriting
             : record.Key is { } key ? Murmur2.PartitionOf(key.Span, count)
             : Random.Shared.Next(count);
         var timestampMs = record.TimestampMs != ParsedRecord.NotGiven ? record.TimestampMs : client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
-        var batch = new RecordBatchBuilder();
-        batch.Append(timestampMs, record.Key, record.Value, [.. record.Headers]);
+        var batch = new ProducerBatch(CompressionCodec.None) { Partition = partition };
+        batch.Writer.Append(timestampMs, record.Key, record.Value, [.. record.Headers]);
+        await ProduceAsync(client, topic, [batch], cancellationToken);
+        if (record.Value is null)
+        {
+            await audit.RecordAsync("produce tombstone", topic, $"partition {partition}, offset {batch.BaseOffset}");
+        }
+
+        json.WriteNumber("partition", partition);
+        json.WriteNumber("offset", batch.BaseOffset);
+    }
+
+    /// <summary>Counts the matches in a piece of a partition by target topic, and for POST resends them.</summary>
+    public static async Task ResendAsync(
+        KafkaClient client,
+        HttpRequest request,
+        JsonAnswer answer,
+        RecordPieces pieces,
+        ConsoleAudit audit,
+        CancellationToken cancellationToken)
+    {
+        var unsent = new Queue<RecordCopy>();
+        var end = await pieces.CopyAsync(client, unsent, cancellationToken);
+        var resender =
+            new Resender(client, (topic, batches) => ProduceAsync(client, topic, batches, cancellationToken));
+        await resender.PlanAsync(unsent, cancellationToken);
+        var first = unsent.TryPeek(out var record) ? record.Offset : end;
+        var next = first;
+        try
+        {
+            // A single step keeps the request within its timeout.
+            var sentTo = request.Method == "POST" && unsent.Count > 0 ? await resender.SendStepAsync(unsent) : end;
+            next = unsent.Count > 0 ? sentTo : end;
+        }
+        catch (KafkaClientException failure)
+        {
+            answer.AsOutput().Fail(failure.Message);
+        }
+
+        var source = $"{request.Required("topic")}:{request.Number("partition", 0, int.MaxValue)}";
+        foreach (var target in resender.Targets.Where(static target => target.Resent > 0))
+        {
+            await audit.RecordAsync(
+                "resend records", target.Topic, $"{target.Resent} from {source}, starting at offset {first}");
+        }
+
+        resender.WriteJson(answer.Json);
+        answer.Json.WriteNumber("next", next);
+    }
+
+    private static async Task ProduceAsync(
+        KafkaClient client, string topic, ProducerBatch[] batches, CancellationToken cancellationToken)
+    {
+        var partitions = Array.ConvertAll(batches, static batch => new ProduceRequest.PartitionProduceData
+        {
+            Index = batch.Partition,
+            Records = new RecordBytes(batch.Writer.Build()),
+        });
         var produce = new ProduceRequest
         {
             Acks = ProducerOptions.AllReplicas,
             TimeoutMs = (int)client.Options.Timeout.TotalMilliseconds,
-            TopicData = [new() { Name = topic, PartitionData = [new() { Index = partition, Records = new RecordBytes(batch.Build()) }] }],
+            TopicData = [new() { Name = topic, PartitionData = partitions }],
         };
         var connection = await client.AnyAsync(cancellationToken);
+        Workspace.BeginChange();
+        Array.ForEach(batches, static batch => batch.IsInDoubt = true);
         var response = await connection.AskAsync<ProduceRequest, ProduceResponse>(produce, LastVersionWithNames, cancellationToken);
-        var written = response.Responses[0].PartitionResponses[0];
-        KafkaError.ThrowIf(written.ErrorCode, written.ErrorMessage);
-        json.WriteNumber("partition", partition);
-        json.WriteNumber("offset", written.BaseOffset);
+        var results = response.Responses[0].PartitionResponses.ToDictionary(static result => result.Index);
+        foreach (var batch in batches)
+        {
+            var code = results[batch.Partition].ErrorCode;
+            batch.IsLost = code != ErrorCode.None;
+            batch.IsInDoubt = KafkaError.IsRetriable(code) || code == ErrorCode.UnknownServerError;
+            batch.BaseOffset = results[batch.Partition].BaseOffset;
+        }
+
+        if (KafkaError.First(results.Values, static one => KafkaError.Of(one.ErrorCode, one.ErrorMessage)) is { } error)
+        {
+            throw new KafkaClientException(
+                error with { Message = $"writing to topic {topic} failed: {error.Message}" });
+        }
     }
 }

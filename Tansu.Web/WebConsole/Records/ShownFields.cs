@@ -88,7 +88,7 @@ internal sealed class ShownFields(ConsoleSchemas schemas, string topic, int maxB
             // Escaping a string takes six times its length.
             var bytes = MemoryCost.OfReading(found.Schema, framing.Datum, framing.IsFramed) + (6L * payload.Length);
             Workspace.Use(bytes, "The record");
-            framing.Decode(found.Schema, buffer, isReadable: false);
+            framing.Decode(found.Schema, buffer, isReadable: true);
             return new ShownField(buffer.ToArray(), found.Id);
         }
         catch (Exception failure) when (failure is SchemaException or ConsoleException or WorkTooLargeException)

@@ -101,6 +101,8 @@ let tests =
             (createShareGroup broker).Wait()
             play "letters" ignore broker
 
+        testCase "finds, skips and resends the record of a stuck consumer, from Berlin" (onDirectory "incident")
+
         testCase "asks for a login that outlasts a reload, and edits users, ACLs and quotas"
         <| fun () -> withLogin (play "login" ignore)
 
