@@ -64,6 +64,8 @@ let tests =
         Questions.tests
         Tier.ci Diagnosis.tests
         Drills.tests
+        StuckConsumer.tests
+        Monitoring.tests
         MemoryFillers.tests
         IdleGroups.tests
         Registries.tests
