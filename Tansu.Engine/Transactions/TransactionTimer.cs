@@ -101,7 +101,7 @@ internal sealed class TransactionTimer(
     /// <summary>Counts the time of a sleep for the transactions that this broker knew before a certain time.</summary>
     public void Backdate(TimeSpan wokeAt)
     {
-        // One wrong clock must not abort a transaction, which may hold the only copy of its records.
+        // A single wrong clock must not abort a transaction, which may hold the only copy of its records.
         var wallClockMs = Math.Min(
             options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(),
             options.StoreClock?.StoreTime?.ToUnixTimeMilliseconds() ?? long.MaxValue);
