@@ -104,8 +104,8 @@ async function download(topic, { partition, offset }, part) {
 }
 
 async function readWhole({ topic, formats }, { partition, offset }) {
-    const { records: [record] } = await get('records',
-        { topic, partition, from: offset, to: +offset + 1, bytes: MAX_BYTES, decode: true, ...formats });
+    const shown = { bytes: MAX_BYTES, decode: true, readable: true, ...formats };
+    const { records: [record] } = await get('records', { topic, partition, from: offset, to: +offset + 1, ...shown });
     if (!record) throw new Error('there is no committed record at this offset');
     return { ...record, partition };
 }

@@ -95,7 +95,7 @@ export function resend(heading, selection, query, wanted) {
             { name: 'target', placeholder: 'the original topic in the headers', autocapitalize: 'none' }),
         line,
     ], 'Show preview', async ({ target }) => {
-        const targeted = { decode: true, ...query, target: target.trim() || undefined };
+        const targeted = { decode: true, readable: true, ...query, target: target.trim() || undefined };
         const ranges = wanted.map(({ partition, from, to }) => ({ partition, from, to }));
         const counts = new Map();
         await walk(structuredClone(ranges), line, async range => {

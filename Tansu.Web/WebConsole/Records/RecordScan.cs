@@ -42,7 +42,7 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
             : throw new FormatException($"search must be at most {MaxSearchBytes} bytes");
 
     private readonly ShownFields? _decoder =
-        schemas.IsInUse ? new(schemas, request.Required("topic"), limits.BatchBytes) : null;
+        schemas.IsInUse ? new(schemas, request.Required("topic"), limits.BatchBytes, IsReadable(request)) : null;
 
     private long _scannedBytes;
     private long _passedBytes;
@@ -93,6 +93,10 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
 
         return (Math.Min(_next, _to), _skipped);
     }
+
+    // Scripts compute with the numbers of `/api/records`, whereas `/api/pieces` fills the page's list.
+    private static bool IsReadable(HttpRequest asked) =>
+        asked.Parameter("readable") is { } readable ? readable == "true" : asked.Path == "/api/pieces";
 
     private void Scan(FetchResponse.PartitionData data)
     {

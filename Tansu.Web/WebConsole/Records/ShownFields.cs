@@ -17,7 +17,8 @@ internal readonly record struct ShownField(ReadOnlyMemory<byte>? Bytes, int? Sch
 /// <param name="schemas">The registry.</param>
 /// <param name="topic">The topic of the records.</param>
 /// <param name="maxBytes">The most memory for the JSON of a field, and for the schemas of the piece.</param>
-internal sealed class ShownFields(ConsoleSchemas schemas, string topic, int maxBytes)
+/// <param name="isReadable">Whether decimals, dates and times are written for people.</param>
+internal sealed class ShownFields(ConsoleSchemas schemas, string topic, int maxBytes, bool isReadable)
 {
     /// <summary>A lookup counts for these bytes, and a wait for more, since the batch is unpacked again.</summary>
     private const int LookupBytes = 256, WaitBytes = 64 * 1024;
@@ -88,7 +89,7 @@ internal sealed class ShownFields(ConsoleSchemas schemas, string topic, int maxB
             // Escaping a string takes six times its length.
             var bytes = MemoryCost.OfReading(found.Schema, framing.Datum, framing.IsFramed) + (6L * payload.Length);
             Workspace.Use(bytes, "The record");
-            framing.Decode(found.Schema, buffer, isReadable: true);
+            framing.Decode(found.Schema, buffer, isReadable);
             return new ShownField(buffer.ToArray(), found.Id);
         }
         catch (Exception failure) when (failure is SchemaException or ConsoleException or WorkTooLargeException)

@@ -171,6 +171,29 @@ let tests =
                     let stored = api.Get(recordsOf topic) |> column "records" "value" |> List.exactlyOne
                     Expect.equal (stored = datum) (isFramed = "false") $"the bare datum in {topic}"
 
+        testCase "a decoded date stays a number for scripts, and is readable on request"
+        <| fun () ->
+            use broker = new FlaggedBroker(withRegistry)
+            let api = Api(broker, []).WithToken()
+            let number = """{"day":20000}"""
+            let readable = """{"day":"2024-10-04"}"""
+            register broker "days-value" """{"name":"day","type":{"type":"int","logicalType":"date"}}"""
+            api.Must("POST", "topics?topic=days&partitions=1") |> ignore
+            let writing = "records?topic=days&valueSubject=days-value"
+            api.Must("POST", writing, valued number) |> ignore
+
+            for query, expected in
+                [
+                    "&decode=true&search=20000", number
+                    "&valueAs=schema", number
+                    "&decode=true&readable=true&search=2024-10", readable
+                ] do
+                Expect.equal (api.Get(recordsOf "days" + query) |> column "records" "value") [ expected ] query
+
+            let pieces = "pieces?topic=days&ranges=0.0.1&decode=true"
+            Expect.stringContains (string (api.Get pieces)) "2024-10-04" "the page's list"
+            Expect.stringContains (string (api.Get(pieces + "&readable=false"))) ":20000}" "pieces for scripts"
+
         testCase "an id counts in the context of its topic's subject, and a hidden schema is replaced by no other"
         <| fun () ->
             withLoginAnd withRegistry (fun broker ->
