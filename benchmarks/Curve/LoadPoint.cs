@@ -10,15 +10,19 @@ internal sealed record LoadPoint(double MegabytesPerSecond, bool IsCarried, doub
 {
     public const string Header =
         "| store | program | MB/s | produce p50, ms | p99 | end to end p50 | PUT/s | GET/s | cents per GiB "
-        + "| `tansu cost` | advised | written per byte | client cores | broker cores |\n"
-        + "|---|---|---|---|---|---|---|---|---|---|---|---|---|---|";
+        + "| `tansu cost` | advised | written per byte | client cores | broker cores "
+        + "| unmerged MB, first half | second half |\n"
+        + "|---|---|---|---|---|---|---|---|---|---|---|---|---|---|---|---|";
 
     private const int Producers = 6;
     private const int LeastRecordsPerSecond = 50;
     private const int LargestRecordBytes = 10_000;
     private const double MostEndToEndMs = 2000;
 
-    private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(3);
+    /// <summary>A busy broker merges this often, whatever its interval.</summary>
+    private const int MaintenanceIntervalMs = 15_000;
+
+    private static readonly TimeSpan MinWarmUp = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
 
     /// <summary>The usual time for starting and stopping brokers and clients, and for the last records.</summary>
@@ -40,25 +44,30 @@ internal sealed record LoadPoint(double MegabytesPerSecond, bool IsCarried, doub
 
     private double BrokerCores { get; init; }
 
+    /// <summary>The peak in each half of the measurement. It rises if merging does not keep up.</summary>
+    private double?[] UnmergedMegabytes { get; init; } = [];
+
     /// <summary>Starts a cluster, measures it under a load, and stops it, all in about the given time.</summary>
     public static async Task<LoadPoint> MeasureAsync(FleetPlan plan, double megabytes, bool isIdempotent, TimeSpan time)
     {
-        var window = TimeSpan.FromSeconds(Math.Max(2, (time - WarmUp - Overhead).TotalSeconds));
+        var warmUp = time / 3 > MinWarmUp ? time / 3 : MinWarmUp;
+        var window = TimeSpan.FromSeconds(Math.Max(2, (time - warmUp - Overhead).TotalSeconds));
+        var intervalMs = Math.Min(MaintenanceIntervalMs, (int)window.TotalMilliseconds);
         var ofProducer = megabytes * 1e6 / Producers;
         var rate = Math.Max(LeastRecordsPerSecond, (int)Math.Round(ofProducer / LargestRecordBytes));
         var load = new ClientLoad(Producers, rate, (int)Math.Round(ofProducer / rate)) { IsIdempotent = isIdempotent };
         using var fleet = await Fleet.StartAsync(plan with
         {
-            Settings = [.. plan.Settings, $"COMPACTION_INTERVAL={Math.Min(300_000, (int)window.TotalMilliseconds)}"],
+            Settings = [.. plan.Settings, $"COMPACTION_INTERVAL={intervalMs}"],
             KeepsFiles = megabytes * time.TotalSeconds > 2000,
         });
         fleet.HasTail = false;
         await using var clients = new FleetClients(fleet, load);
-        await Task.Delay(WarmUp);
+        await Task.Delay(warmUp);
 
         var firstBill = BillAsync(plan.Program, fleet);
         var first = new Counters(fleet, clients);
-        await Task.Delay(window);
+        double?[] unmerged = [await PeakUnmergedAsync(fleet, window / 2), await PeakUnmergedAsync(fleet, window / 2)];
         var last = new Counters(fleet, clients);
         var lastBill = BillAsync(plan.Program, fleet);
         var (produce, endToEnd, isComplete) = await clients.WaitsAsync(first.Records, Patience);
@@ -76,6 +85,7 @@ internal sealed record LoadPoint(double MegabytesPerSecond, bool IsCarried, doub
         return new(megabytes, isCarried, produce, endToEnd)
         {
             Cents = (last.Dollars - first.Dollars) / seconds * toCents,
+            UnmergedMegabytes = unmerged,
             PutsPerSecond = requests.Puts / seconds,
             GetsPerSecond = requests.Gets / seconds,
             EstimatedCents = estimate * toCents,
@@ -102,11 +112,24 @@ internal sealed record LoadPoint(double MegabytesPerSecond, bool IsCarried, doub
         [
             Medians.At(ProduceMs, 0.5), Medians.At(ProduceMs, 0.99), Medians.At(EndToEndMs, 0.5),
             PutsPerSecond, GetsPerSecond, Cents, EstimatedCents, AdvisedCents, WrittenPerByte, ClientCores, BrokerCores,
+            .. UnmergedMegabytes,
         ];
         var cells = figures.Select(static figure =>
             figure?.ToString(figure >= 100 ? "N0" : figure >= 10 ? "F1" : "F2", CultureInfo.InvariantCulture));
         var load = IsCarried ? $"{MegabytesPerSecond}" : $"{MegabytesPerSecond}, **not carried**";
         return $"| {line.Store} | {line.Name} | {load} | {string.Join(" | ", cells)} |";
+    }
+
+    private static async Task<double> PeakUnmergedAsync(Fleet fleet, TimeSpan time)
+    {
+        var ended = Task.Delay(time);
+        var peakBytes = 0.0;
+        while (await Task.WhenAny(ended, Task.Delay(500)) != ended)
+        {
+            peakBytes = Math.Max(peakBytes, await fleet.SumAsync("tansu_compaction_backlog_bytes"));
+        }
+
+        return peakBytes / 1e6;
     }
 
     /// <summary>Asks <c>tansu cost</c>, and scales its month back to the time that it has measured.</summary>
