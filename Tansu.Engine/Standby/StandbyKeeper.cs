@@ -55,6 +55,9 @@ public sealed partial class StandbyKeeper
     /// <summary>The number of switches and erasures, during which this broker is the one that follows.</summary>
     private int _claims;
 
+    /// <summary>The number of the audit's steps that need the turn.</summary>
+    private int _auditSteps;
+
     internal StandbyKeeper(
         FollowedCluster cluster,
         StorePair stores,
@@ -272,7 +275,7 @@ public sealed partial class StandbyKeeper
             _progress.OnCut(session.Follower.Scope.Cut.CutMs);
         }
 
-        bool MayContinue() => _claims == 0 && !Moved.IsCompleted && _links?.MayBeRelieved() != true
+        bool MayContinue() => _claims == 0 && _auditSteps == 0 && !Moved.IsCompleted && _links?.MayBeRelieved() != true
             && _options.TimeProvider.GetElapsedTime(begun) < MaxOverlap;
 
         void OnCut(long cutMs)

@@ -37,6 +37,10 @@ internal sealed class EntryPipeline(IEventLog source, FollowOptions options, Act
     /// <summary>The newest entry. Once it is written or has failed, no request is in flight.</summary>
     public EntryProgress Last { get; private set; } = EntryProgress.Done;
 
+    /// <summary>The bytes of records that are not written yet. Objects in flight count as a full entry.</summary>
+    public long UnwrittenBytes => _queued.Where(static one => !one.Written.IsCompleted)
+        .Sum(one => (long)(one.Copied.IsCompleted ? one.PayloadBytes : options.PayloadBytes));
+
     /// <summary>Begins the work on an entry.</summary>
     /// <param name="entry">The entry.</param>
     /// <param name="others">Entries of other logs that must be written first.</param>

@@ -21,6 +21,9 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
     /// <summary>The next round begins while each log still has this many entries to write.</summary>
     private const int OverlappedEntries = 2;
 
+    /// <summary>Rounds overlap from this share of a full entry. Queueing smaller ones only adds to the lag.</summary>
+    private const double MinOverlappedShare = 0.125;
+
     private const long SeenEveryMs = 30_000;
 
     /// <summary>The interval at which an idle follower checks for a promotion, if requests are billed.</summary>
@@ -129,6 +132,11 @@ internal sealed class Follower(FollowScope scope, Func<bool, CancellationToken, 
         if (overlap.Period - clock.GetElapsedTime(begun) is { Ticks: > 0 } rest)
         {
             await written.WaitAsync(rest, clock).Settled();
+        }
+
+        if (All.Sum(static log => log.Pipeline.UnwrittenBytes) < scope.Options.PayloadBytes * MinOverlappedShare)
+        {
+            return false;
         }
 
         await Task.WhenAll(All.Select(static log => log.Pipeline.WaitAsync(OverlappedEntries)));

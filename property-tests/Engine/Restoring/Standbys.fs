@@ -120,6 +120,17 @@ let tests =
         testCase "so it has in a directory" (Histories.forSeeds 1 (live true 80))
         |> Tier.all
 
+        following "small rounds do not overlap" (fun world source produce ->
+            withFollower world source (fun follower ->
+                finish (follower.CatchUpAsync none)
+
+                let overlap =
+                    RoundOverlap(TimeSpan.Zero, (fun () -> failtest "a round overlaps"), (fun _ -> ()))
+
+                for _ in 1..20 do
+                    produce "x"
+                    finish (follower.KeepUpAsync(overlap, none))))
+
         following "rounds that overlap reach each cut before a later entry" (fun world source produce ->
             withFollower world source (fun follower ->
                 let overlaps, cuts = ref 0, ResizeArray()
