@@ -29,6 +29,9 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     /// </summary>
     private const int FreeBehindEnd = 8;
 
+    /// <summary>A listing only saves requests, so a start does not wait long for it.</summary>
+    private static readonly TimeSpan ListTimeout = TimeSpan.FromSeconds(1);
+
     private readonly ConcurrentDictionary<long, S3Frame> _layouts = new();
     private readonly ConcurrentDictionary<long, Lazy<Task<(S3Frame Frame, byte[] Bytes)?>>> _starts = new();
 
@@ -92,10 +95,12 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     /// </summary>
     public async Task<int?> TryCountAsync(long first, CancellationToken cancellationToken)
     {
+        using var late = new CancellationTokenSource(ListTimeout, client.Options.TimeProvider);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, cancellationToken);
         try
         {
             var page = await client
-                .ListPageAsync(keys.Entries, keys.Entry(first - 1), MaxListed, continuation: null, cancellationToken)
+                .ListPageAsync(keys.Entries, keys.Entry(first - 1), MaxListed, continuation: null, either.Token)
                 .ConfigureAwait(false);
             var next = first;
             foreach (var found in page.Objects)
@@ -114,7 +119,8 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
             // A versioned bucket can return an empty page before further keys.
             return next > first || page.Continuation is null ? (int)(next - first) : null;
         }
-        catch (StoreUnavailableException)
+        catch (Exception failure) when (failure is StoreUnavailableException
+            || (failure is OperationCanceledException && !cancellationToken.IsCancellationRequested))
         {
             return null;
         }

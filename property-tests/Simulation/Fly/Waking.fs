@@ -56,6 +56,18 @@ let private usedStart isKilled maxRequests maxConnections (cluster: SleepingClus
         do! expectWake cluster maxRequests maxConnections (fun () -> SleepingBroker(cluster, "lhr"))
     }
 
+let private slowListing (cluster: SleepingCluster) =
+    task {
+        let first, _ = start cluster
+        do! first.Produce false
+        do! first.Stop()
+        let slow = { Faults.none with Delay = TimeSpan.FromSeconds 10.0 }
+        cluster.OnRequest <- fun key -> if key = "shard-0/entries/" then Some slow else None
+        let begun = cluster.Scheduler.Now
+        do! SleepingBroker(cluster, "lhr").Produce false
+        Expect.equal (int (cluster.Scheduler.Now - begun).TotalSeconds) 1 "seconds until the acknowledgement"
+    }
+
 let private resumeBehind (cluster: SleepingCluster) =
     task {
         // The resumed broker would hedge its requests if they became slower.
@@ -244,6 +256,7 @@ let private tenDays sleep cluster =
 let scenarios: (string * (SleepingCluster -> Task<unit>)) list = [
     "a used cluster starts after a shutdown", usedStart false 40 16
     "a used cluster starts after a kill", usedStart true (40 + 2 * 256) 32
+    "a start does without a slow listing", slowListing
     "a broker resumes far behind", resumeBehind
     "a restart with nothing due", nothingDue
     "a wall clock that is ahead after a resume", wrongClock 70.0
