@@ -47,7 +47,8 @@ internal static class HistoryCheck
         }
         catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
         {
-            note($"{failure.Message} Brokers start without it, from a later snapshot.");
+            note($"{failure.Message} Brokers start without it, from a later snapshot. This finding needs no repair, "
+                + "and ends when maintenance has trimmed that part of the log.");
         }
     }
 
