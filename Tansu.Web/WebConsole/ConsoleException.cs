@@ -26,7 +26,7 @@ internal sealed class ConsoleException(string status, string message) : Exceptio
 
     /// <summary>Refuses a request of no route.</summary>
     public static ConsoleException NotFound() =>
-        new("404 Not Found", "the API has no such method and path: see docs/operations/console.md");
+        new("404 Not Found", "the API has no such method and path: see docs/reference/console-api.md");
 
     /// <summary>Refuses a request that needs more than the console's share of the memory.</summary>
     public static ConsoleException TooLarge() =>

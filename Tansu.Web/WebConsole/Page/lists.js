@@ -31,7 +31,7 @@ const queryCard = ({ topic, python }) => card(`Query ${topic} in Python`,
 
 // Shows how to query the first table that the filter keeps.
 export function tables({ live }) {
-    const [filter, list] = filtered(live, () => get('tables'), ({ tables: all, queries }, keep) => {
+    const [filter, list] = filtered(live, () => get('tables'), ({ tables: all, queries = [] }, keep) => {
         const rows = keep(all);
         const query = queries.find(({ topic }) => topic === rows[0]?.topic);
         return [card(null, table(rows, none(all, NO_TABLES), TABLE_COLUMNS)), query && queryCard(query)];
