@@ -14,12 +14,12 @@ open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.PropertyTests.Replica.Rig
 
-let private write (one: Member) (key: byte) sequence transaction =
+let private writeValue (value: Nullable<ReadOnlyMemory<byte>>) (one: Member) (key: byte) sequence transaction =
     task {
         let builder =
             RecordBatchBuilder(IsTransactional = true, ProducerId = 7L, ProducerEpoch = 0s, BaseSequence = sequence)
 
-        builder.Append(1L, ReadOnlyMemory [| key |], ReadOnlyMemory [| byte sequence |], ReadOnlySpan.Empty)
+        builder.Append(1L, ReadOnlyMemory [| key |], value, ReadOnlySpan.Empty)
         let bytes = builder.Build()
 
         let batch = { sequenced (partition 0) sequence bytes with Transaction = transaction }
@@ -28,6 +28,9 @@ let private write (one: Member) (key: byte) sequence transaction =
         | BatchesJudged [| Appended _ |] -> ()
         | _ -> failtest "appended"
     }
+
+let private write one key (sequence: int) transaction =
+    writeValue (Nullable(ReadOnlyMemory [| byte sequence |])) one key sequence transaction
 
 let private offsetsIn (bytes: ReadOnlyMemory<byte>) =
     let found = ResizeArray<int64>()
@@ -123,7 +126,9 @@ let tests =
                 let begun number =
                     task {
                         let! _ = coordinator.AddAsync("tx", addition, patience)
-                        do! write one 1uy (number - 1) (int64 number)
+                        // An erasure rewrites an active segment only if that has a tombstone.
+                        let append = if number = 1 then writeValue (Nullable()) else write
+                        do! append one 1uy (number - 1) (int64 number)
                     }
 
                 let ended (number: int) isCommit =
