@@ -143,6 +143,7 @@ let tests =
                 let rules = {
                     Compacting.kept with
                         Compacts = true
+                        DeleteRetentionMs = 3_600_000L
                         SegmentMs = Int64.MaxValue
                         SegmentsSinceMs = ValueSome 0L
                 }
