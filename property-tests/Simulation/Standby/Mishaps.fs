@@ -69,6 +69,16 @@ type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups, deletions: 
             restart (Some [||]) staging
         }
 
+    let noteBlindTableWrite (source: Site) (key: string) (_: byte[]) =
+        let isBlind (broker: PairBroker) =
+            operator.IsAtSource broker
+            && not broker.Engine.Standby.Status.PausesTables
+            && not (isNull broker.Engine.Standby.Status.Failure)
+
+        if pair.IsRewound && source.IsOpen && Array.exists isBlind operator.Brokers then
+            findings.Note $"{key} is written without a comparison of the stores"
+            pair.NeedsTableRebuild <- true
+
     /// The standby must stay untouched beside an older source, until the operator promotes it.
     let rewindSource (isRunning: bool) (source: Site) (standby: Site) =
         task {
@@ -89,6 +99,7 @@ type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups, deletions: 
             else
                 do! restore source snapshot
 
+            pair.World.Lake.OnStored <- noteBlindTableWrite source
             do! operator.Rest 60.0
 
             if standby.Ends <> ends then

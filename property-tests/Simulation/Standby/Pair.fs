@@ -66,6 +66,9 @@ type Pair(world: World) =
     /// Whether brokers may run on a source that was restored from an older snapshot.
     member val IsRewound = false with get, set
 
+    /// Whether a table was written from such a source while the standby was unreachable (a limit of decision 0069).
+    member val NeedsTableRebuild = false with get, set
+
     /// Copies a store to a new location.
     member _.Copy(original: Site) =
         let findings = world.Judge.Findings

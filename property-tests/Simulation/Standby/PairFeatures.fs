@@ -100,7 +100,7 @@ type PairTable(pair: Pair) =
             if pair.Source.Epoch > 0 then
                 pair.Findings.Count "tables read after a failover"
 
-            List.sort own = owed
+            List.sort own = owed || pair.NeedsTableRebuild
 
         let isWritten (topic: Topic) =
             let report = LakeRules.reportOf pair.Catalog topic
