@@ -40,6 +40,7 @@ let tests =
         Links.tests
         Quotations.tests
         Staleness.tests
+        Dependencies.tests
 
         testCase "no test is defined only on some machines (skip it with OptIn.require or skiptest)"
         <| fun () ->
