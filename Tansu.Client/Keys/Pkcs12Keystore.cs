@@ -1,23 +1,16 @@
-using System.Formats.Asn1;
 using System.Security.Cryptography;
+using System.Security.Cryptography.Pkcs;
 using System.Security.Cryptography.X509Certificates;
 
 namespace Tansu.Client;
 
 /// <summary>
-/// Reads PKCS #12 files (RFC 7292). The loader of .NET hides the attribute by which Java marks a certificate as
-/// trusted, and fails if a key has its own password.
+/// Reads the entries of a PKCS #12 file as Java does. <see cref="X509CertificateLoader"/> hides the attribute by which
+/// Java marks a certificate as trusted, and fails if a key has its own password.
 /// </summary>
 internal sealed class Pkcs12Keystore
 {
-    private const string PlainContent = "1.2.840.113549.1.7.1";
-    private const string KeyBag = "1.2.840.113549.1.12.10.1.1";
-    private const string EncryptedKeyBag = "1.2.840.113549.1.12.10.1.2";
-    private const string CertificateBag = "1.2.840.113549.1.12.10.1.3";
-    private const string LocalKeyId = "1.2.840.113549.1.9.21";
     private const string JavaTrustedUsage = "2.16.840.1.113894.746875.1.1";
-
-    private static readonly Asn1Tag Content = new(TagClass.ContextSpecific, 0);
 
     private readonly KeyFileEntries _entries = new();
     private readonly Dictionary<string, X509Certificate2> _certificatesByKeyId = [];
@@ -36,88 +29,59 @@ internal sealed class Pkcs12Keystore
     }
 
     /// <summary>Reads the entries. As in Java, the MAC is checked only if there is a password.</summary>
-    public static KeyFileEntries Read(byte[] bytes, string? password)
+    public static KeyFileEntries Read(byte[] bytes, string? password) => PasswordCiphers.Guarded(bytes, () =>
     {
-        var file = SequenceOf(bytes);
-        file.ReadIntegerBytes();
-        var body = ReadContent(file.ReadSequence(), password);
-        if (password is not null && file.HasData)
+        var file = Pkcs12Info.Decode(bytes, out _);
+        if (password is not null && file.IntegrityMode == Pkcs12IntegrityMode.Password && !file.VerifyMac(password))
         {
-            RequireMac(file.ReadSequence(), body, password);
+            throw new CryptographicException("The MAC does not match.");
         }
 
         var reader = new Pkcs12Keystore();
-        for (var parts = SequenceOf(body); parts.HasData;)
+        foreach (var part in file.AuthenticatedSafe)
         {
-            for (var bags = SequenceOf(ReadContent(parts.ReadSequence(), password)); bags.HasData;)
-            {
-                reader.ReadBag(bags.ReadSequence());
-            }
+            reader.ReadPart(part, password);
         }
 
         reader.LinkKeys();
         return reader._entries;
-    }
+    });
 
-    private static AsnReader SequenceOf(byte[] bytes) => new AsnReader(bytes, AsnEncodingRules.BER).ReadSequence();
-
-    private static byte[] ReadContent(AsnReader info, string? password)
+    private void ReadPart(Pkcs12SafeContents part, string? password)
     {
-        var type = info.ReadObjectIdentifier();
-        var content = info.ReadSequence(Content);
-        if (type == PlainContent)
+        if (part.ConfidentialityMode == Pkcs12ConfidentialityMode.Password)
         {
-            return content.ReadOctetString();
+            part.Decrypt(password);
         }
 
-        // Skip the version and the inner content type.
-        var envelope = content.ReadSequence();
-        envelope.ReadIntegerBytes();
-        var encrypted = envelope.ReadSequence();
-        encrypted.ReadObjectIdentifier();
-        return PasswordCiphers.Decrypt(encrypted.ReadSequence(), encrypted.ReadOctetString(Content), password);
-    }
-
-    private static void RequireMac(AsnReader mac, byte[] body, string password)
-    {
-        var digest = mac.ReadSequence();
-        var id = digest.ReadSequence().ReadObjectIdentifier();
-        if (!HashAlgorithmName.TryFromOid(id, out var hash) || hash.Name!.StartsWith("SHA3-", StringComparison.Ordinal))
+        if (part.ConfidentialityMode != Pkcs12ConfidentialityMode.None)
         {
-            throw PasswordCiphers.Unavailable(id);
+            throw new CryptographicException("A part is not protected by a password.");
         }
 
-        var key = new KeyDerivation(mac, password).Pkcs12MacKey(hash);
-        if (!CryptographicOperations.HmacData(hash, key, body).AsSpan().SequenceEqual(digest.ReadOctetString()))
+        foreach (var bag in part.GetBags())
         {
-            throw new CryptographicException("The MAC does not match.");
+            ReadBag(bag);
         }
     }
 
-    private void ReadBag(AsnReader bag)
+    private void ReadBag(Pkcs12SafeBag bag)
     {
-        var type = bag.ReadObjectIdentifier();
-        var value = bag.ReadSequence(Content);
-        var attributes = new Dictionary<string, AsnReader>();
-        for (var set = bag.HasData ? bag.ReadSetOf() : null; set is { HasData: true };)
+        var attributes = bag.Attributes.Cast<CryptographicAttributeObject>().ToArray();
+        var keyId = attributes
+            .SelectMany(static attribute => attribute.Values.OfType<Pkcs9LocalKeyId>())
+            .Select(static id => Convert.ToHexString(id.KeyId.Span))
+            .FirstOrDefault();
+        if (bag is Pkcs12KeyBag or Pkcs12ShroudedKeyBag)
         {
-            var attribute = set.ReadSequence();
-            attributes[attribute.ReadObjectIdentifier()] = attribute.ReadSetOf();
+            var label = bag is Pkcs12KeyBag ? StoredKey.Plain : StoredKey.Encrypted;
+            _keys.Add((keyId, new StoredKey(label, bag.EncodedBagValue.ToArray(), Certificate: null)));
         }
-
-        var keyId = attributes.TryGetValue(LocalKeyId, out var id) ? Convert.ToHexString(id.ReadOctetString()) : null;
-        if (type is KeyBag or EncryptedKeyBag)
+        else if (bag is Pkcs12CertBag { IsX509Certificate: true } ofCertificate)
         {
-            var label = type == KeyBag ? StoredKey.Plain : StoredKey.Encrypted;
-            _keys.Add((keyId, new StoredKey(label, value.ReadEncodedValue().ToArray(), Certificate: null)));
-        }
-        else if (type == CertificateBag)
-        {
-            var typed = value.ReadSequence();
-            typed.ReadObjectIdentifier();
-            var certificate = X509CertificateLoader.LoadCertificate(typed.ReadSequence(Content).ReadOctetString());
+            var certificate = ofCertificate.GetCertificate();
             _entries.Certificates.Add(certificate);
-            if (attributes.ContainsKey(JavaTrustedUsage))
+            if (Array.Exists(attributes, static attribute => attribute.Oid.Value == JavaTrustedUsage))
             {
                 _entries.Trusted.Add(certificate);
             }

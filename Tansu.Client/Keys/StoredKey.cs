@@ -23,7 +23,7 @@ internal sealed record StoredKey(string Label, byte[] Bytes, X509Certificate2? C
         AsymmetricAlgorithm? key = null;
         try
         {
-            var bytes = Label == Encrypted ? Decrypt(password) : Bytes;
+            var bytes = Label == Encrypted ? PasswordCiphers.DecryptKey(Bytes, password) : Bytes;
             key = AlgorithmOf(bytes) switch
             {
                 KeyAlgorithms.Rsa => RSA.Create(),
@@ -40,12 +40,6 @@ internal sealed record StoredKey(string Label, byte[] Bytes, X509Certificate2? C
             key?.Dispose();
             return null;
         }
-    }
-
-    private byte[] Decrypt(string? password)
-    {
-        var info = new AsnReader(Bytes, AsnEncodingRules.BER).ReadSequence();
-        return PasswordCiphers.Decrypt(info.ReadSequence(), info.ReadOctetString(), password);
     }
 
     private string AlgorithmOf(byte[] bytes)

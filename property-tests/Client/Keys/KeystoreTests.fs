@@ -97,6 +97,7 @@ let private openSslStores =
                 "pä€", "-macalg sha1 -nomaciter -certpbe PBE-SHA1-2DES"
                 "", "-certpbe PBE-SHA1-3DES -keypbe PBE-SHA1-3DES"
                 "store-secret", "-nomac"
+                "store-secret", "-iter 600000 -nomaciter -certpbe NONE -keypbe PBE-SHA1-3DES"
             ] do
             testCase $"a file with {options} opens, and its CA is not trusted"
             <| fun () ->
@@ -110,6 +111,40 @@ let private openSslStores =
             use files = new Files()
             let path = ofOpenSsl files [ $"{export}p -nokeys" ]
             expectError "keytool -importcert" (fun () -> trustedIn path "p")
+
+        testCase "each of a file's three iteration counts has a limit"
+        <| fun () ->
+            use files = new Files()
+            let bytes = File.ReadAllBytes(ofOpenSsl files [ $"{export}p -iter 65537" ])
+
+            let counts = [
+                for index in 0 .. bytes.Length - 5 do
+                    if bytes[index .. index + 4] = [| 2uy; 3uy; 1uy; 0uy; 1uy |] then
+                        index + 2
+            ]
+
+            Expect.hasLength counts 3 "the certificates, the key and the MAC"
+
+            for index in counts do
+                let slow = Array.updateAt index 0x7fuy bytes
+                expectError "hashed more than 5000000 times" (fun () -> KeyFile("k", slow, "p"))
+
+        testCase "too many iterations for a legacy cipher are not blamed on the password"
+        <| fun () ->
+            use files = new Files()
+            let options = "-iter 600001 -nomaciter -certpbe NONE -keypbe PBE-SHA1-3DES"
+            let path = ofOpenSsl files [ $"{export}p {options}" ]
+            expectError "hashed more than 600000 times" (fun () -> servedFrom path "p" null)
+
+        testCase "a key with an unsupported scheme is not blamed on its password"
+        <| fun () ->
+            use files = new Files()
+
+            let path =
+                ofOpenSsl files [ "pkcs8 -topk8 -scrypt -in own.pem -out store -passout pass:p" ]
+
+            let key = KeyFile("k", File.ReadAllBytes path, null)
+            expectError "unsupported algorithm 1.3.6.1.4.1.11591.4.11" (fun () -> key.OpenKey "p")
 
         for name, key in [ "Ed25519", "ed25519"; "RSA-PSS", "rsa-pss -pkeyopt rsa_keygen_bits:1024" ] do
             testCase $"a key of type {name} is rejected by that name"
