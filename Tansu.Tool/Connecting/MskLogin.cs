@@ -55,7 +55,9 @@ internal static class MskLogin
         JsonOutput.ObjectBytes(json =>
         {
             json.WriteString("version", "2020_10_22");
-            json.WriteString("host", host);
+
+            // The signature covers the host in lower case.
+            json.WriteString("host", host.ToLowerInvariant());
             json.WriteString("user-agent", "tansu");
             foreach (var one in SigV4.Presign(host, $"{Service}:Connect", keys, region, Service, clock.GetUtcNow()))
             {
