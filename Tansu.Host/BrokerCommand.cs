@@ -83,14 +83,12 @@ public static class BrokerCommand
         listeners.Bind(options.Listeners);
         var began = TimeProvider.System.GetUtcNow() - Stopwatch.GetElapsedTime(startedAt);
         var metrics = new BrokerMetrics(version, began, listeners.All) { MemoryLimitBytes = limitBytes };
-        using var health = HealthSocket.TryOpen(metrics.ProblemAsync);
+        using var health = HealthCheck.TryServe(metrics.ProblemAsync);
         await using var metricsListener = StartMetrics(options, tls, metrics, disruptions, log);
         await using var registryPort = StartRegistry(options, tls, metrics, disruptions, log);
 
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
-        using var forTools = kafka.IsImage
-            ? HealthSocket.TryOpen(() => Task.FromResult<string?>(LocalListeners.Format(bound)), LocalListeners.Purpose)
-            : null;
+        using var forTools = kafka.IsImage ? LocalListeners.TryServe(bound) : null;
         var settings = BrokerSettings.From(options, memory, bound);
         var ports = new BrokerPorts(settings, memory, listeners, log, TimeProvider.System)
         {

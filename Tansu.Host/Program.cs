@@ -19,7 +19,7 @@ ThisProcess.WriteUtf8();
 var version = ProgramVersion.Text;
 if (args is ["health"])
 {
-    return await HealthSocket.CheckAsync(Console.Out).ConfigureAwait(false);
+    return HealthCheck.Run(Console.Out);
 }
 
 if (args is ["kafka-tool", not ImageStart.Tool and var tool, ..])

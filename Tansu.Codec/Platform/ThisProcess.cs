@@ -6,11 +6,6 @@ namespace Tansu.Codec.Platform;
 /// <summary>The start and the end of the running process, as the system sees them.</summary>
 public static class ThisProcess
 {
-    /// <summary>Names an abstract Unix socket that a container's processes share; null except on Linux.</summary>
-    public static string? ContainerSocket(string purpose) => OperatingSystem.IsLinux()
-        ? $"\0tansu-{purpose}-{new FileInfo("/proc/self/ns/pid").LinkTarget}"
-        : null;
-
     // Numbers of fields in /proc/self/stat, counted from the field after the program's name.
     private const int ArgumentsField = 45;
     private const int EnvironmentField = 47;

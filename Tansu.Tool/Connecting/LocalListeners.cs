@@ -1,4 +1,3 @@
-using System.Net.Sockets;
 using Tansu.Codec.Platform;
 using Tansu.CommandLine;
 
@@ -10,19 +9,15 @@ namespace Tansu.Tool.Connecting;
 /// </summary>
 internal static class LocalListeners
 {
-    /// <summary>The name of the socket.</summary>
-    public const string Purpose = "listeners";
-
+    private const string Purpose = "listeners";
     private const string UsualPort = ":9092";
-    private const int TimeoutMs = 10_000;
 
     private const string UsersRemedy =
         "To create users at startup, set KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS for the broker";
 
-    /// <summary>Writes the broker's answer: the URLs at which its own container reaches it.</summary>
-    public static string Format(Listener[] listeners) => string.Join(',', listeners.Select(static one =>
-        $"{Listener.SchemeOf(one.Protocol)}://"
-        + (one.Address.Host is "::" or "0.0.0.0" ? $"localhost:{one.Address.Port}" : one.Address.Text)));
+    /// <summary>Starts to list the URLs at which the broker's own container reaches it.</summary>
+    public static ContainerSocket? TryServe(Listener[] listeners) =>
+        ContainerSocket.TryOpen(Purpose, () => Task.FromResult(string.Join(',', listeners.Select(UrlOf))));
 
     /// <summary>Returns the address to use, and a note for the user.</summary>
     /// <param name="hasProperties">Whether the tool has a properties file, which may configure TLS or a login.</param>
@@ -50,24 +45,10 @@ internal static class LocalListeners
 
     private static string AddressOf(string url) => url.Split("://")[^1];
 
-    private static string[] Ask()
-    {
-        try
-        {
-            if (ThisProcess.ContainerSocket(Purpose) is not { } name)
-            {
-                return [];
-            }
+    private static string UrlOf(Listener listener) =>
+        $"{Listener.SchemeOf(listener.Protocol)}://"
+        + (listener.Address.Host is "::" or "0.0.0.0" ? $"localhost:{listener.Address.Port}" : listener.Address.Text);
 
-            using var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-            socket.ReceiveTimeout = TimeoutMs;
-            socket.Connect(new UnixDomainSocketEndPoint(name));
-            using var answer = new StreamReader(new NetworkStream(socket));
-            return answer.ReadToEnd().Split(',', StringSplitOptions.RemoveEmptyEntries);
-        }
-        catch (Exception failure) when (failure is SocketException or IOException)
-        {
-            return [];
-        }
-    }
+    private static string[] Ask() =>
+        ContainerSocket.Ask(Purpose, out _)?.Split(',', StringSplitOptions.RemoveEmptyEntries) ?? [];
 }

@@ -100,7 +100,7 @@ let private races = [
         ]
 
         // The exceptions connect to Unix sockets, and to 127.0.0.1.
-        Expect.equal (List.sort files) [ "Dialer.cs"; "HealthSocket.cs"; "LocalListeners.cs"; "Relay.cs" ] "use Dialer"
+        Expect.equal (List.sort files) [ "ContainerSocket.cs"; "Dialer.cs"; "Relay.cs" ] "use Dialer"
     }
 ]
 
