@@ -2,6 +2,7 @@ namespace Tansu.CommandLine
 
 open System
 open System.Text.RegularExpressions
+open Tansu.Codec
 
 /// Turns the flags of `tansu verify-store --cluster` into a task.
 module internal TrialReading =
@@ -16,9 +17,9 @@ module internal TrialReading =
 
         match Units.seconds 1 3600 duration, flags.TryFind "--second-env" with
         | _ when not (flags.ContainsKey "--cluster") -> Error "--duration and --second-env need --cluster"
-        | _ when Regex.IsMatch(url, "^(memory|null):") -> Error "--cluster needs a persistent store"
+        | _ when StoreKinds.Of(url).IsTransient() -> Error "--cluster needs a persistent store"
         | Error allowed, _ -> Error $"--duration: expected {allowed}"
-        | _, Some _ when not (Regex.IsMatch(url, "^(s3|azure):")) -> Error "--second-env needs s3:// or azure://"
+        | _, Some _ when not (StoreKinds.Of(url).IsObjectStore()) -> Error "--second-env needs s3:// or azure://"
         | _, Some name when not (Regex.IsMatch(name, @"^[A-Za-z][A-Za-z0-9_]{0,63}\z")) ->
             Error "--second-env: expected an environment variable prefix, such as EU for EU_AWS_ENDPOINT_URL"
         | Ok seconds, second ->

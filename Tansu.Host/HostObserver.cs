@@ -5,6 +5,7 @@ using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Runtime;
 using Tansu.Broker.Settings;
+using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Host.Http;
 using Tansu.Host.Memory;
@@ -51,7 +52,7 @@ internal sealed class HostObserver(
     public override async Task<ApiTable> PrepareAsync(BrokerCore broker)
     {
         var options = broker.Settings.Options;
-        outOfMemory.OnStarted(isDurable: options.Get(BrokerFlags.StorageEngine) is not ("memory://" or "null://"));
+        outOfMemory.OnStarted(isDurable: !StoreKinds.Of(options.Get(BrokerFlags.StorageEngine)).IsTransient());
         await tasks.RunOnceAsync(broker).ConfigureAwait(false);
         var isProtected = options.Tls.ClientAuth != TlsClientAuth.None
             || options.Get(BrokerFlags.MetricsAuthentication) != MetricsAuth.None;

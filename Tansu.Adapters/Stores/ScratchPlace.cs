@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Tansu.Codec;
 
 namespace Tansu.Adapters.Stores;
 
@@ -31,7 +32,7 @@ public sealed class ScratchPlace
 
     private string Parent { get; }
 
-    private bool IsDatabase => Parent.StartsWith("postgres", StringComparison.Ordinal);
+    private bool IsDatabase => StoreKinds.Of(Parent) == StoreKind.Postgres;
 
     /// <summary>Returns the same place in a bucket or container, reached by the variables with a prefix.</summary>
     public ScratchPlace Through(string prefix) => new($"{StoreEnvironment.Split(Parent).Place}?env={prefix}", _name);

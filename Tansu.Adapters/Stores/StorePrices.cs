@@ -1,3 +1,5 @@
+using Tansu.Codec;
+
 namespace Tansu.Adapters.Stores;
 
 /// <summary>A store's list prices in US dollars, as docs/operations/sizing.md states them.</summary>
@@ -19,14 +21,19 @@ public sealed record StorePrices(
     /// <summary>Finds the prices of a store by its URL or its <see cref="IStore.Description"/>.</summary>
     public static StorePrices Of(string store)
     {
-        bool Is(string kind) => store.StartsWith(kind, StringComparison.Ordinal);
         bool Has(string part) => store.Contains(part, StringComparison.Ordinal);
-        return Is("memory") || Is("null") ? new("no store", 0, 0, 0)
-            : Is("file") ? new("AWS EBS gp3", 0, 0, 0.08)
-            : Is("postgres") ? new("AWS RDS, gp3 storage in one zone", 0, 0, 0.115)
-            : Has("--x-s3") || Has("--xa-s3") ? new("AWS S3 Express One Zone", 0.00113, 0.00003, 0.11, 0.0032, 0.0006)
-            : Has(".tigris.dev") || Has(".storage.dev") ? new("Tigris", 0.005, 0.0005, 0.02)
-            : S3;
+
+        // A description starts with the URL, or with its scheme as a word.
+        return StoreKinds.Of(store.Split(' ')[0]) switch
+        {
+            StoreKind.Memory or StoreKind.Null => new("no store", 0, 0, 0),
+            StoreKind.Directory => new("AWS EBS gp3", 0, 0, 0.08),
+            StoreKind.Postgres => new("AWS RDS, gp3 storage in one zone", 0, 0, 0.115),
+            StoreKind.S3 when Has("--x-s3") || Has("--xa-s3") =>
+                new("AWS S3 Express One Zone", 0.00113, 0.00003, 0.11, 0.0032, 0.0006),
+            StoreKind.S3 when Has(".tigris.dev") || Has(".storage.dev") => new("Tigris", 0.005, 0.0005, 0.02),
+            StoreKind.S3 or StoreKind.Azure or StoreKind.Unknown => S3,
+        };
     }
 
     /// <summary>The price of requests, and of the bytes that they have moved. Deletions are free.</summary>

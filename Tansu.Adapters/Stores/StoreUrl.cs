@@ -1,3 +1,4 @@
+using Tansu.Codec;
 using Tansu.Codec.Platform;
 
 namespace Tansu.Adapters.Stores;
@@ -19,13 +20,9 @@ public static class StoreUrl
     /// <param name="limit">How long a step may keep failing at a store behind a network.</param>
     /// <param name="onTrouble">Receives a line for each failure.</param>
     /// <param name="timeProvider">The clock.</param>
-    public static StorePatience PatienceWith(string url, TimeSpan limit, Action<string>? onTrouble, TimeProvider timeProvider)
-    {
-        var isLocal = url.StartsWith("file:", StringComparison.Ordinal)
-            || url.StartsWith("memory:", StringComparison.Ordinal)
-            || url.StartsWith("null:", StringComparison.Ordinal);
-        return isLocal ? StorePatience.None : new StorePatience(limit, onTrouble, timeProvider);
-    }
+    public static StorePatience PatienceWith(
+        string url, TimeSpan limit, Action<string>? onTrouble, TimeProvider timeProvider) =>
+        StoreKinds.Of(url).IsLocal() ? StorePatience.None : new StorePatience(limit, onTrouble, timeProvider);
 
     /// <summary>Returns the patience for a store and its data store, if any: the longer one.</summary>
     public static StorePatience PatienceWith(
@@ -45,40 +42,29 @@ public static class StoreUrl
     /// </exception>
     public static async Task<IStore> OpenAsync(string url, StoreOptions options, CancellationToken cancellationToken)
     {
-        var separator = url.IndexOf("://", StringComparison.Ordinal);
-        if (separator < 0)
+        if (url.Split("://", 2) is not [var scheme, var rest])
         {
             throw new StoreRefusedException($"The storage engine is not a URL; {Allowed}.");
         }
 
-        var rest = url[(separator + 3)..];
-        switch (url[..separator])
+        return StoreKinds.Of(url) switch
         {
-            case "memory" when rest.Length == 0:
-                return new MemoryStore(new MemorySpace(), options);
-            case "memory":
-                throw new StoreRefusedException(
-                    $"The storage engine memory:// does not accept a path or parameters; {Allowed}.");
-            case "null" when rest.Length == 0:
-                return new NullStore();
-            case "null":
-                throw new StoreRefusedException(
-                    $"The storage engine null:// does not accept a path or parameters; {Allowed}.");
-            case "postgres" or "postgresql":
-                return await PostgresStore.OpenAsync(url, options, cancellationToken).ConfigureAwait(false);
-            case "file" when LocalPaths.OfUrl(rest) is { } directory:
-                return await FileStore.OpenAsync(directory, options, cancellationToken).ConfigureAwait(false);
-            case "file":
-                throw new StoreRefusedException(
-                    $"The storage engine '{url}' has a host where the directory should begin with '/' or './'; {Allowed}.");
-            case "s3":
-                return await S3Store.OpenAsync(rest, options, cancellationToken).ConfigureAwait(false);
-            case "azure":
-                return await S3Store.OpenAzureAsync(rest, options, cancellationToken).ConfigureAwait(false);
-            default:
-                // Repeat only the scheme: the rest may contain a password.
-                throw new StoreRefusedException($"The storage engine '{url[..separator]}://' is unknown; {Allowed}.");
-        }
+            StoreKind.Memory when rest.Length == 0 => new MemoryStore(new MemorySpace(), options),
+            StoreKind.Null when rest.Length == 0 => new NullStore(),
+            StoreKind.Memory or StoreKind.Null => throw new StoreRefusedException(
+                $"The storage engine {scheme}:// does not accept a path or parameters; {Allowed}."),
+            StoreKind.Postgres => await PostgresStore.OpenAsync(url, options, cancellationToken).ConfigureAwait(false),
+            StoreKind.Directory when LocalPaths.OfUrl(rest) is { } directory =>
+                await FileStore.OpenAsync(directory, options, cancellationToken).ConfigureAwait(false),
+            StoreKind.Directory => throw new StoreRefusedException(
+                $"The storage engine '{url}' has a host where the directory should begin with '/' or './'; {Allowed}."),
+            StoreKind.S3 => await S3Store.OpenAsync(rest, options, cancellationToken).ConfigureAwait(false),
+            StoreKind.Azure => await S3Store.OpenAzureAsync(rest, options, cancellationToken).ConfigureAwait(false),
+
+            // Repeat only the scheme: the rest may contain a password.
+            StoreKind.Unknown => throw new StoreRefusedException(
+                $"The storage engine '{scheme}://' is unknown; {Allowed}."),
+        };
     }
 
     /// <summary>
@@ -87,7 +73,7 @@ public static class StoreUrl
     /// <exception cref="StoreRefusedException">The URL is not well-formed.</exception>
     public static string ToKeep(string url) =>
         DirectoryOf(url) is { } directory ? Of(directory)
-        : url.StartsWith("postgres", StringComparison.Ordinal) ? PostgresUrl.WithoutPasswords(url)
+        : StoreKinds.Of(url) == StoreKind.Postgres ? PostgresUrl.WithoutPasswords(url)
         : StoreEnvironment.Split(url).Place.Split("://", 2) is [_, var place]
             && !place.AsSpan().ContainsAny('@', ':', '?') ? url
         : throw new StoreRefusedException($"The storage URL is invalid or contains credentials; {Allowed}.");
@@ -97,7 +83,7 @@ public static class StoreUrl
     /// two sets of variables may lead to one server.
     /// </summary>
     /// <exception cref="StoreRefusedException">The URL is not well-formed.</exception>
-    public static string PlaceOf(string url) => (url.StartsWith("postgres", StringComparison.Ordinal)
+    public static string PlaceOf(string url) => (StoreKinds.Of(url) == StoreKind.Postgres
         ? PostgresUrl.Without(ToKeep(url), static name => name == "env")
         : StoreEnvironment.Split(ToKeep(url)).Place).TrimEnd('/') + "/";
 
@@ -116,16 +102,18 @@ public static class StoreUrl
     public static string Of(string directory) => LocalPaths.ToStoreUrl(directory);
 
     /// <summary>Returns the directory that the URL of a file store names; null for any other URL.</summary>
-    public static string? DirectoryOf(string url)
-    {
-        return url.Split("://", 2) is ["file", var rest] ? LocalPaths.OfUrl(rest) : null;
-    }
+    public static string? DirectoryOf(string url) =>
+        StoreKinds.Of(url) == StoreKind.Directory && url.Split("://", 2) is [_, var rest]
+            ? LocalPaths.OfUrl(rest)
+            : null;
 
     /// <summary>Reads the URL of a bucket or container, and its variables.</summary>
     /// <exception cref="StoreRefusedException">The URL or the environment is wrong.</exception>
-    internal static ObjectPlace ObjectsOf(string url) => url.Split("://", 2) switch
+    internal static ObjectPlace ObjectsOf(string url) => StoreKinds.Of(url) switch
     {
-        ["azure", var rest] => AzureSettings.Parse(rest, Environment.GetEnvironmentVariable),
-        var parts => S3Settings.Parse(parts[^1], Environment.GetEnvironmentVariable),
+        StoreKind.S3 => S3Settings.Parse(url.Split("://", 2)[^1], Environment.GetEnvironmentVariable),
+        StoreKind.Azure => AzureSettings.Parse(url.Split("://", 2)[^1], Environment.GetEnvironmentVariable),
+        StoreKind.Unknown or StoreKind.Memory or StoreKind.Null or StoreKind.Directory or StoreKind.Postgres =>
+            throw new StoreRefusedException("The URL is not s3://bucket/prefix or azure://account/container/prefix."),
     };
 }

@@ -1,3 +1,4 @@
+using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Engine.Compaction;
 
@@ -112,11 +113,11 @@ internal sealed record MemoryPlan
         var copies = options.Has(BrokerFlags.StandbyStore) ? 2 : 1;
 
         // Consumers must find the last two commits in the cache.
-        var isObjectStore = IsObjectStore(options.Get(BrokerFlags.StorageEngine));
+        var isObjectStore = StoreKinds.Of(options.Get(BrokerFlags.StorageEngine)).IsObjectStore();
         var cacheBytes = Math.Min(64 * MiB * scale, heapBytes / (isObjectStore ? 8 : 20));
 
         // A distant bucket needs large entries beside the objects in flight. A switchover swaps the two stores.
-        var hasBucket = isObjectStore || IsObjectStore(options.Get(BrokerFlags.StandbyStore));
+        var hasBucket = isObjectStore || StoreKinds.Of(options.Get(BrokerFlags.StandbyStore)).IsObjectStore();
         var standbyBytes = !hasBucket || heapBytes < 128 * MiB ? heapBytes / 16
             : heapBytes < 768 * MiB ? (heapBytes / 16) + (24 * MiB)
             : 128 * MiB;
@@ -148,7 +149,4 @@ internal sealed record MemoryPlan
                 ?? (int)Math.Min(UsualConnections, heapBytes / 4 / connectionBytes),
         };
     }
-
-    private static bool IsObjectStore(string? url) => url is not null
-        && (url.StartsWith("s3:", StringComparison.Ordinal) || url.StartsWith("azure:", StringComparison.Ordinal));
 }

@@ -1,8 +1,12 @@
 namespace Tansu.CommandLine
 
+// A match on an enum needs no wildcard, so that the compiler reports a missing member.
+#nowarn "104"
+
 open System
 open System.Globalization
 open System.Text.RegularExpressions
+open Tansu.Codec
 
 /// Reads single values. An error says what is allowed.
 module internal Value =
@@ -85,31 +89,22 @@ module internal Value =
             read text |> Result.mapError (fun allowed -> "./directory, " + allowed)
 
     let storageEngine (text: string) : Result<string, string> =
-        let isFile =
-            text.StartsWith("file://", StringComparison.Ordinal)
-            && text.Length > "file://".Length
-
-        let isPostgres =
-            text.StartsWith("postgres://", StringComparison.Ordinal)
-            || text.StartsWith("postgresql://", StringComparison.Ordinal)
-
-        let isObjectStore =
-            [ "s3://"; "azure://" ]
-            |> List.exists (fun scheme ->
-                text.StartsWith(scheme, StringComparison.Ordinal) && text.Length > scheme.Length)
+        let isValid =
+            match StoreKinds.Of text with
+            | StoreKind.Directory
+            | StoreKind.S3
+            | StoreKind.Azure -> Regex.IsMatch(text, @"(?s)^\w+://.")
+            | StoreKind.Postgres
+            | StoreKind.Memory -> Regex.IsMatch(text, @"^\w+://")
+            | StoreKind.Null -> text = "null://"
+            | StoreKind.Unknown -> false
 
         // The Rust Tansu names its store in memory, as in memory://tansu/.
         if Regex.IsMatch(text, @"^memory://[\w-]+/\z") then
             Ok "memory://"
         elif text.StartsWith("sqlite:", StringComparison.Ordinal) then
             Error "such as ./tansu-data, in place of the Rust Tansu's SQLite file"
-        elif
-            isFile
-            || isPostgres
-            || isObjectStore
-            || text = "null://"
-            || text.StartsWith("memory://", StringComparison.Ordinal)
-        then
+        elif isValid then
             Ok text
         else
             Error
@@ -117,7 +112,13 @@ module internal Value =
 
     /// Reads the URL of a data store. No allowed URL has a place for a secret, so later messages may repeat it.
     let dataStore (text: string) : Result<string | null, string> =
-        if Regex.IsMatch(text, @"^(file://\.{0,2}/.*|(s3|azure)://[A-Za-z0-9._/-]+(\?env=\w{1,64})?)\z") then
+        let form =
+            if StoreKinds.Of(text).IsObjectStore() then
+                @"^\w+://[A-Za-z0-9._/-]+(\?env=\w{1,64})?\z"
+            else
+                @"^file://\.{0,2}/.*\z"
+
+        if Regex.IsMatch(text, form) then
             Ok text
         else
             Error

@@ -1,6 +1,7 @@
 using Tansu.Broker.Core;
 using Tansu.Broker.Login;
 using Tansu.Broker.Requests;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Host.KafkaConfig;
@@ -119,7 +120,7 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
     }
 
     private static string CommandToSet(string config, string? value) =>
-        "tansu config set --broker default " + Remedies.Quote($"{BrokerNameOf(config)}={value}");
+        "tansu config set --broker default " + ShellWords.Quote($"{BrokerNameOf(config)}={value}");
 
     private async Task StoreUsersAsync(Dictionary<string, UserPasswords> users)
     {
@@ -133,7 +134,7 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
                 name,
                 hasPassword: differing.Count == 0,
                 salt => ScramMechanism.Sha256.SaltPassword(passwords.Joined, salt, ScramUserModule.LeastIterations));
-            var remedy = $"tansu user create {Remedies.Quote(name)}";
+            var remedy = $"tansu user create {ShellWords.Quote(name)}";
             if (_changes.Note(decision, $"the password of user {name}", (remedy, remedy)))
             {
                 commands.AddRange(differing.Select(mechanism => SecurityCommand.NewAlterCredential(

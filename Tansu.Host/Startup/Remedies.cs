@@ -1,17 +1,12 @@
 using System.Globalization;
 using Tansu.Domain;
+using static Tansu.Codec.Text.ShellWords;
 
 namespace Tansu.Host.Startup;
 
 /// <summary>Writes the commands that resolve a difference between startup settings and the cluster.</summary>
 internal static class Remedies
 {
-    /// <summary>Quotes a word for a POSIX shell, if necessary.</summary>
-    public static string Quote(string word) =>
-        word.Length > 0 && word.All(static one => char.IsAsciiLetterOrDigit(one) || "/:._-@=,".Contains(one))
-            ? word
-            : $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'";
-
     /// <summary>The commands that create and delete a topic.</summary>
     public static (string Apply, string Revert) Of(TopicSpec topic) => (
         $"tansu topic create {topic.SpecName}"

@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using System.Text.Json;
 using Tansu.Adapters.Stores;
+using Tansu.Codec;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Engine.Checking;
 using Tansu.Engine.Copies;
@@ -179,18 +181,14 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
     private void ShowNextSteps(CopyPlan plan)
     {
         output.Line(IsFork
-            ? $"When you are done, run `tansu fork release {Quoted(StoreUrl.ToKeep(task.SourceUrl))} {_forkId}`."
+            ? "When you are done, run "
+                + $"`tansu fork release {ShellWords.Quote(StoreUrl.ToKeep(task.SourceUrl))} {_forkId}`."
             : "To refresh this backup, rerun the same command. That works until a broker is started on the copy.");
-        var password = plan.To.StartsWith("postgres", StringComparison.Ordinal) ? ", with PGPASSWORD set" : "";
+        var password = StoreKinds.Of(plan.To) == StoreKind.Postgres ? ", with PGPASSWORD set" : "";
         var start = IsFork ? "Start" : "To use the copy as a cluster instead, start";
         output.Line(
             $"{start} a broker on it{password}. If this host already runs a broker, add a different --listener-url:");
-        output.Line($"  tansu --storage-engine {Quoted(plan.To)}");
-
-        static string Quoted(string url) =>
-            url.All(static one => char.IsAsciiLetterOrDigit(one) || "/:._-@%".Contains(one))
-            ? url
-            : $"'{url.Replace("'", "%27", StringComparison.Ordinal)}'";
+        output.Line($"  tansu --storage-engine {ShellWords.Quote(plan.To)}");
     }
 
     private void Write(Utf8JsonWriter json, string? problem)
