@@ -117,6 +117,10 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
         (List.distinct (valuesOf lasting)).Length <= 2
         && valuesOf ofSecret |> List.pairwise |> List.exists (snd >> isAcrossCopy)
 
+    /// Whether the trail knows only this store's secret, unlike that of a restored copy.
+    let hasOneSecret () =
+        List.distinct (valuesOf ofSecret) = [ ofSecret.SettingValue ]
+
     let isSetByStart (byBroker: bool list) =
         List.tryLast byBroker = Some true && not isTrailFull
 
@@ -130,7 +134,7 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
         let isComparable =
             match valuesOf lasting, valuesOf local with
             | [], [] -> not (List.contains true byBroker)
-            | [], _ -> List.distinct (valuesOf ofSecret) = [ ofSecret.SettingValue ]
+            | [], _ -> hasOneSecret ()
             | _ -> true
 
         // Version 0.5.0 has recorded the newest password without applying it, or has reverted it with an outdated file.
@@ -245,9 +249,7 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
             |> Seq.filter _.Change.Details.Contains(local.SettingKey)
 
         // A copy cannot recognize the passwords that were replaced under version 0.5.0.
-        let mayBeOutdated =
-            List.distinct (valuesOf ofSecret) <> [ ofSecret.SettingValue ]
-            && Seq.length recordsWithoutLastingSalt > 1
+        let mayBeOutdated = not (hasOneSecret ()) && Seq.length recordsWithoutLastingSalt > 1
 
         let isRevoked = hasExisted && not (state.Security.Users.ContainsKey name)
 

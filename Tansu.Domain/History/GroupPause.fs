@@ -8,10 +8,6 @@ module Tansu.Domain.GroupPause
 [<Literal>]
 let LeaseMs = 45_000L
 
-/// `noticeMs` for the default session timeout, for members that are no longer known.
-[<Literal>]
-let UsualNoticeMs = 17_000
-
 /// Whether consumers may hold positions under a name that are wrong for the restored topic. `undeleted` is the topic
 /// whose deletion is undone, or the empty id.
 let isNeeded (catalog: CatalogState) (name: string) (undeleted: TopicId) =
@@ -50,12 +46,18 @@ let removal (groupId: string) (group: Group) =
         let leaving: LeavingMember[] = [| for id in group.Members.Keys -> { MemberId = id; InstanceId = null } |]
         AskGroup(groupId, Leave leaving)
 
-/// The time in which a group's members learn of their removal. Classic members do not report their heartbeat interval,
-/// for which Kafka advises at most a third of the session. The newer protocols allow up to 15 s. Two more seconds cover
-/// the age of another broker's state, and the response's transit.
-let noticeMs (group: Group) =
-    let sessionMs = group.Members.Values |> Seq.map _.SessionTimeoutMs |> Seq.fold max 0
+/// The time in which a member learns of its removal. Classic members do not report their heartbeat interval, for which
+/// Kafka advises at most a third of the session. The newer protocols allow up to 15 s. Two more seconds cover the age
+/// of another broker's state, and the response's transit.
+let private noticeMsOf (sessionMs: int) =
     2000 + min sessionMs (System.Math.Clamp(sessionMs / 3, 15_000, 60_000))
+
+/// The time in which all members of a group learn of their removal.
+let noticeMs (group: Group) =
+    noticeMsOf (group.Members.Values |> Seq.map _.SessionTimeoutMs |> Seq.fold max 0)
+
+/// The same for members that are no longer known, with the clients' default session timeout.
+let usualNoticeMs () = noticeMsOf 45_000
 
 /// The topics for which a group may be paused. A broker's catalog may lack both the start and the end of their restore.
 let awaitedTopics (nowMs: int64) (catalog: CatalogState) (group: Group) =

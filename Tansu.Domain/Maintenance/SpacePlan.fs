@@ -24,3 +24,6 @@ let copyBytes (isRetained: bool) (totalBytes: int64) (freeBytes: int64) (headroo
             headroomBytes / 2L - copiedBytes
 
     max guaranteed (portionBytes isRetained totalBytes freeBytes headroomBytes)
+
+/// Whether a log file is emptied despite the limits, since it keeps all later files from being deleted.
+let isNearlyDead (fileBytes: int64) (liveBytes: int64) = liveBytes <= fileBytes / 8L

@@ -329,7 +329,7 @@ public sealed class Compactor
             {
                 var jobs = CompactionPlan.oldestJobs(_options.JobBytes, long.MaxValue, below, scope.State);
                 var liveBytes = jobs.Sum(static job => job.Sum(CompactionPlan.lengthOf));
-                if (liveBytes > disk.FileBytes / 8 || !await _merger.RunAsync(scope, jobs))
+                if (!SpacePlan.isNearlyDead(disk.FileBytes, liveBytes) || !await _merger.RunAsync(scope, jobs))
                 {
                     return;
                 }

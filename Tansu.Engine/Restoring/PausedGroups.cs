@@ -26,7 +26,7 @@ internal sealed class PausedGroups(Topic restored, CatalogLog catalog, ShardSet 
             if (!isOverlapping && OverlapsAnotherRestore())
             {
                 isOverlapping = true;
-                notice = TimeSpan.FromMilliseconds(Math.Max(notice.TotalMilliseconds, GroupPause.UsualNoticeMs));
+                notice = TimeSpan.FromMilliseconds(Math.Max(notice.TotalMilliseconds, GroupPause.usualNoticeMs()));
             }
 
             left = notice > left ? notice : left;
