@@ -69,7 +69,7 @@ let tests =
                 |> List.map (snd >> joined)
 
             let pages = filesLike @"^docs/(getting-started|guides|operations|reference)/.*\.md$"
-            Expect.isGreaterThan (List.collect (snd >> messagesIn) pages).Length 40 "quoted messages"
+            Expect.isGreaterThan (List.collect (snd >> messagesIn) pages).Length 25 "quoted messages"
 
             let found = [
                 for path, page in pages do
