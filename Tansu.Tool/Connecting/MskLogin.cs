@@ -55,9 +55,7 @@ internal static class MskLogin
         JsonOutput.ObjectBytes(json =>
         {
             json.WriteString("version", "2020_10_22");
-
-            // The signature covers the host in lower case.
-            json.WriteString("host", host.ToLowerInvariant());
+            json.WriteString("host", host);
             json.WriteString("user-agent", "tansu");
             foreach (var one in SigV4.Presign(host, $"{Service}:Connect", keys, region, Service, clock.GetUtcNow()))
             {
