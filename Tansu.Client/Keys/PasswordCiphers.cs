@@ -42,17 +42,17 @@ internal static partial class PasswordCiphers
         }
         catch (CryptographicException failure) when (UnavailableIn(failure) is { } algorithm)
         {
-            throw new NotSupportedException(
-                $"the file is protected with the unsupported algorithm {algorithm}: convert it with 'keytool "
-                + "-importkeystore -srckeystore OLD -destkeystore NEW' of Java 17 or later, or a PEM key with "
-                + "'openssl pkcs8 -topk8'",
-                failure);
+            throw Unavailable(algorithm);
         }
     }
 
     /// <summary>Whether an exception comes from parsing corrupt or wrongly decrypted bytes.</summary>
     public static bool IsBadData(Exception failure) =>
         failure is CryptographicException or AsnContentException or ArgumentException;
+
+    private static NotSupportedException Unavailable(string algorithm) => new(
+        $"the file is protected with the unsupported algorithm {algorithm}: convert it with 'keytool -importkeystore "
+        + "-srckeystore OLD -destkeystore NEW' of Java 17 or later, or a PEM key with 'openssl pkcs8 -topk8'");
 
     /// <summary>
     /// Checks each number that follows a salt, since .NET neither limits nor exposes the counts. PKCS #12 nests its
@@ -77,8 +77,7 @@ internal static partial class PasswordCiphers
                 }
                 else if (tag == Asn1Tag.ObjectIdentifier)
                 {
-                    var id = AsnDecoder.ReadObjectIdentifier(values, Rules, out _);
-                    limit = id.StartsWith(LegacyCiphers, StringComparison.Ordinal) ? MaxLegacyIterations : limit;
+                    limit = LimitOf(AsnDecoder.ReadObjectIdentifier(values, Rules, out _)) ?? limit;
                 }
                 else if (followsSalt && AsnDecoder.TryReadInt32(values, Rules, out var count, out _) && count > limit)
                 {
@@ -95,6 +94,14 @@ internal static partial class PasswordCiphers
             // Salts and ciphertext are not ASN.1, and the decryption reports corrupt files.
         }
     }
+
+    private static int? LimitOf(string algorithm) => algorithm switch
+    {
+        // .NET would blame the cipher beside it.
+        "1.3.6.1.4.1.11591.4.11" => throw Unavailable("scrypt"),
+        _ when algorithm.StartsWith(LegacyCiphers, StringComparison.Ordinal) => MaxLegacyIterations,
+        _ => null,
+    };
 
     /// <summary>.NET has no exception type for an unknown algorithm, but its message quotes the identifier.</summary>
     private static string? UnavailableIn(Exception failure) => AlgorithmId().Match(failure.Message).Value switch

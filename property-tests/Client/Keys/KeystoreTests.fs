@@ -144,7 +144,7 @@ let private openSslStores =
                 ofOpenSsl files [ "pkcs8 -topk8 -scrypt -in own.pem -out store -passout pass:p" ]
 
             let key = KeyFile("k", File.ReadAllBytes path, null)
-            expectError "unsupported algorithm 1.3.6.1.4.1.11591.4.11" (fun () -> key.OpenKey "p")
+            expectError "unsupported algorithm scrypt" (fun () -> key.OpenKey "p")
 
         for name, key in [ "Ed25519", "ed25519"; "RSA-PSS", "rsa-pss -pkeyopt rsa_keygen_bits:1024" ] do
             testCase $"a key of type {name} is rejected by that name"
