@@ -139,6 +139,27 @@ internal sealed record S3Settings(string Bucket, string Prefix, Uri? Endpoint, s
         ?? AwsVariables.ProfileRegionOf(StoreEnvironment.OfProcess)
         ?? throw new StoreRefusedException("No AWS region is configured; set AWS_REGION to the bucket's region.");
 
+    private void SetLocation(AmazonS3Config config)
+    {
+        try
+        {
+            if (Endpoint is null)
+            {
+                config.RegionEndpoint = RegionEndpoint.GetBySystemName(Region);
+            }
+            else
+            {
+                config.ServiceURL = Endpoint.AbsoluteUri;
+                config.AuthenticationRegion = Region;
+            }
+        }
+        catch (AmazonClientException invalid)
+        {
+            throw new StoreRefusedException(
+                Variables.WithPrefixes($"{invalid.Message} Set the bucket's region, such as us-east-1, in AWS_REGION."));
+        }
+    }
+
     private AmazonS3Config ConfigFor(S3Provider provider, HttpMessageHandler sender)
     {
         var config = new AmazonS3Config
@@ -158,15 +179,7 @@ internal sealed record S3Settings(string Bucket, string Prefix, Uri? Endpoint, s
             // The number of bytes that the driver sends at a time.
             BufferSize = 128 * 1024,
         };
-        if (Endpoint is null)
-        {
-            config.RegionEndpoint = RegionEndpoint.GetBySystemName(Region);
-        }
-        else
-        {
-            config.ServiceURL = Endpoint.AbsoluteUri;
-            config.AuthenticationRegion = Region;
-        }
+        SetLocation(config);
 
         // The driver reads these variables only without a prefix.
         if (Variables.HasPrefix)

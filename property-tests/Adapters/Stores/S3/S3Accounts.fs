@@ -68,6 +68,7 @@ let private prefixes = [
         refused "set EU_AWS_ACCESS_KEY_ID and" "test?env=EU" [ endpoint ]
         refused "Only one of EU_AWS_ACCESS_KEY_ID" "test?env=EU" [ endpoint; ownKeys.Head ]
         refused "?env=NAME" "test?env=EU&key=x" []
+        refused "us-east-1, in EU_AWS_REGION" "test?env=EU" (("EU_AWS_REGION", "my_region") :: endpoint :: ownKeys)
         Expect.isEmpty mock.Requests "requests"
         mock.Rule <- fun _ -> Refuse(403, "InvalidAccessKeyId")
         refused "check EU_AWS_ACCESS_KEY_ID" "test?env=EU" (endpoint :: ownKeys)
