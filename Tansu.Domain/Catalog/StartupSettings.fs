@@ -249,7 +249,8 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
             |> Seq.filter _.Change.Details.Contains(local.SettingKey)
 
         // A copy cannot recognize the passwords that were replaced under version 0.5.0.
-        let mayBeOutdated = not (hasOneSecret ()) && Seq.length recordsWithoutLastingSalt > 1
+        let mayBeOutdated =
+            not (hasOneSecret ()) && Seq.length recordsWithoutLastingSalt > 1
 
         let isRevoked = hasExisted && not (state.Security.Users.ContainsKey name)
 

@@ -11,7 +11,10 @@ let private prepare (change: string -> unit) =
 
     try
         let settings = [ ".paket"; ".config"; "paket.dependencies"; "global.json" ]
-        Machine.expectSuccess ([ "cp"; "-r" ] @ settings @ [ folder.FullName ]) |> ignore
+
+        Machine.expectSuccess ([ "cp"; "-r" ] @ settings @ [ folder.FullName ])
+        |> ignore
+
         change folder.FullName
         let project = $"{folder}/.paket/Prepare.proj"
         Machine.runCommand [ "dotnet"; "msbuild"; "-nodeReuse:false"; project ] ""
