@@ -35,7 +35,7 @@ internal static partial class PasswordCiphers
     /// <exception cref="NotSupportedException">An algorithm is unavailable, or has too many iterations.</exception>
     public static T Guarded<T>(byte[] encoded, Func<T> decrypt)
     {
-        LimitIterations(encoded, MaxIterations, depth: 0);
+        CheckKeyDerivations(encoded, MaxIterations, depth: 0);
         try
         {
             return decrypt();
@@ -56,9 +56,9 @@ internal static partial class PasswordCiphers
 
     /// <summary>
     /// Checks each number that follows a salt, since .NET neither limits nor exposes the counts. PKCS #12 nests its
-    /// structures in octet strings, so those are searched too.
+    /// structures in octet strings, so those are searched too. Also rejects scrypt, which .NET lacks.
     /// </summary>
-    private static void LimitIterations(ReadOnlySpan<byte> values, int limit, int depth)
+    private static void CheckKeyDerivations(ReadOnlySpan<byte> values, int limit, int depth)
     {
         const AsnEncodingRules Rules = AsnEncodingRules.BER;
         var followsSalt = false;
@@ -73,7 +73,7 @@ internal static partial class PasswordCiphers
                     var inner = isOctets
                         ? AsnDecoder.ReadOctetString(values, Rules, out _)
                         : values.Slice(start, length);
-                    LimitIterations(inner, limit, depth + 1);
+                    CheckKeyDerivations(inner, limit, depth + 1);
                 }
                 else if (tag == Asn1Tag.ObjectIdentifier)
                 {

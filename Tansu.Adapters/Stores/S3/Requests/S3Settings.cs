@@ -155,8 +155,8 @@ internal sealed record S3Settings(string Bucket, string Prefix, Uri? Endpoint, s
         }
         catch (AmazonClientException invalid)
         {
-            throw new StoreRefusedException(
-                Variables.WithPrefixes($"{invalid.Message} Set the bucket's region, such as us-east-1, in AWS_REGION."));
+            throw new StoreRefusedException(Variables.WithPrefixes(
+                $"{invalid.Message} Set the bucket's region, such as us-east-1, in AWS_REGION."));
         }
     }
 
