@@ -1,6 +1,7 @@
 using Tansu.Broker.Access;
 using Tansu.Broker.Advice;
 using Tansu.Broker.Core;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -50,7 +51,11 @@ internal sealed class OffsetCommitHandler(
         bool byId,
         TaskCompletionSource? submitted)
     {
-        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId);
+        // After a redirected commit, KafkaJS waits for its fetch from this broker, and hangs if that returns records.
+        var mayHang = context.Connection is { Handover.IsDraining: true, Software: ConnectionInfo.UnknownSoftware };
+        var (shard, denied) = mayHang
+            ? groupAccess.FindGroup(context, Operation.Read, request.GroupId)
+            : groupAccess.Coordinate(context, request.GroupId);
         if (shard is null)
         {
             return Respond(request, () => denied);

@@ -8,6 +8,7 @@ internal sealed class Redirects : IDisposable
 {
     private readonly CancellationTokenSource _all = new();
     private volatile bool _includesMembers;
+    private volatile bool _isDrained;
     private int _connectionCount;
 
     public Redirects() => IncludesAll = _all.Token;
@@ -18,6 +19,9 @@ internal sealed class Redirects : IDisposable
     /// <summary>Cancelled once produce, fetch and transaction requests are redirected as well.</summary>
     public CancellationToken IncludesAll { get; }
 
+    /// <summary>Whether the handover has begun, but fetches may still deliver records.</summary>
+    public bool IsDraining => _includesMembers && !_isDrained;
+
     /// <summary>The number of connections that have been redirected.</summary>
     public int ConnectionCount => Volatile.Read(ref _connectionCount);
 
@@ -26,6 +30,9 @@ internal sealed class Redirects : IDisposable
 
     /// <summary>Begins to redirect the other clients, and wakes waiting requests.</summary>
     public Task IncludeAllAsync() => _all.CancelAsync();
+
+    /// <summary>Notes that the last fetches have had time to deliver their records.</summary>
+    public void EndDraining() => _isDrained = true;
 
     /// <summary>Counts a connection's first redirect.</summary>
     public void CountConnection() => Interlocked.Increment(ref _connectionCount);

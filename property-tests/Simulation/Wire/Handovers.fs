@@ -121,6 +121,12 @@ let private commit (client: WireClient) =
 let private heartbeat (client: WireClient) =
     client.Send<_, HeartbeatResponse>(timeout, 4, HeartbeatRequest(GroupId = "g", MemberId = "m"))
 
+let private introduce (software: string) (client: WireClient) =
+    let hello =
+        ApiVersionsRequest(ClientSoftwareName = software, ClientSoftwareVersion = "2.16.0")
+
+    expect ErrorCode.None (client.Send<_, ApiVersionsResponse>(timeout, 3, hello))
+
 let private memberAt (fleet: Fleet) (number: int) =
     task {
         let client = fleet.Connect number
@@ -173,7 +179,6 @@ let private everyRoleMoves (fleet: Fleet) =
         do!
             Task.WhenAll [
                 expect ErrorCode.NotLeaderOrFollower (produce client)
-                expect moved (commit client)
                 expect moved (heartbeat client)
                 expect moved (client.Send<_, JoinGroupResponse>(timeout, 3, joinRequest "g" ""))
                 expect moved (client.Send<_, SyncGroupResponse>(timeout, 3, SyncGroupRequest(GroupId = "g")))
@@ -188,10 +193,30 @@ let private everyRoleMoves (fleet: Fleet) =
             ]
 
         do! fleet.Sleep 800
+        do! expect moved (commit client)
         do! expectSuccessor client
         do! stopping
         let! retried = produce first
         Expect.equal retried.Responses[0].PartitionResponses[0].BaseOffset 0L "the rejected record was not stored"
+    }
+
+/// KafkaJS, which does not name its software, hangs if it gets records just after a redirected commit.
+let private commitsOutlastFetches (fleet: Fleet) =
+    task {
+        let! unnamed = memberAt fleet 1
+        let named = fleet.Connect 1
+        do! introduce "librdkafka" named
+        let polling = fetch (fleet.Connect 1)
+        let stopping = fleet.Stop(1, 3500)
+        do! fleet.Sleep 150
+        do! expect ErrorCode.NotCoordinator (commit named)
+        do! expect ErrorCode.None (commit unnamed)
+        do! expect ErrorCode.NotLeaderOrFollower polling
+        do! fleet.Sleep 300
+        do! expect ErrorCode.None (commit unnamed)
+        do! fleet.Sleep 300
+        do! expect ErrorCode.NotCoordinator (commit unnamed)
+        do! stopping
     }
 
 let private lateHeartbeat (storeDelayMs: float) (fleet: Fleet) =
@@ -260,11 +285,7 @@ let private withoutStore (fleet: Fleet) =
 let private announcesOffsets (software: string) (sends: bool) (isWoken: bool) (fleet: Fleet) =
     task {
         let client = fleet.Connect 1
-
-        let hello =
-            ApiVersionsRequest(ClientSoftwareName = software, ClientSoftwareVersion = "2.16.0")
-
-        let! _ = client.Send<_, ApiVersionsResponse>(timeout, 3, hello)
+        do! introduce software client
 
         let! ready =
             client.Send<_, InitProducerIdResponse>(timeout, 4, Requests.initProducerId "x" timeout (-1L, -1s))
@@ -284,6 +305,7 @@ let private announcesOffsets (software: string) (sends: bool) (isWoken: bool) (f
 
 let private scenarios: (string * int * (Fleet -> Task<unit>)) list = [
     "clients of every role move", 2, everyRoleMoves
+    "KafkaJS may commit while fetches can deliver records", 2, commitsOutlastFetches
     "a member's next heartbeat is awaited", 2, lateHeartbeat 0.0
     "a member's next heartbeat is awaited on a slow store", 2, lateHeartbeat 100.0
     "records with acks=0 are stored", 2, withoutAcks
