@@ -301,10 +301,13 @@ let private frames =
             task {
                 let toy = manualToy ()
                 use server = new Server(toy, NetworkOptions(MaxInFlightProduces = 1))
-                let clients = List.init 80 (fun _ -> new Client(server))
+                let clients = ResizeArray<Client>()
                 let requests = [ for id in 1..3 -> frame id 6000 ]
 
-                for client in clients do
+                // Connect one at a time, or all TLS handshakes would have to fit into the last one's timeout.
+                for _ in 1..80 do
+                    let client = new Client(server)
+                    clients.Add client
                     do! client.Send(Array.concat requests)
 
                 let! first = Task.WhenAll [| for _ in clients -> toy.Next() |]
@@ -313,7 +316,7 @@ let private frames =
                 for request in first do
                     request.Echo()
 
-                for _ in 1 .. 2 * clients.Length do
+                for _ in 1 .. 2 * clients.Count do
                     let! (request: ToyRequest) = toy.Next()
                     request.Echo()
 
