@@ -144,7 +144,8 @@ let private produceUntil (started: Started) (topic: string) (isOver: unit -> boo
             with _ ->
                 ()
 
-            do! Task.Delay 10
+            // Slow down, since the versions compete for each entry, and a much slower broker would never win one.
+            do! Task.Delay(10 * (1 + acknowledged.Count))
     }
 
 /// Upgrades while both versions take records. That ends the older broker, unless it has the highest level too. Only the
