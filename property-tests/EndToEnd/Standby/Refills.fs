@@ -27,6 +27,17 @@ let private inBucket (scene: Scene) =
     send first [ "kept" ]
     awaitStandby first
     let second = scene.Start bothStores
+
+    // Both replicate until they are connected, and neither rebuilds a standby to which the other has just written.
+    Waiting.until "one broker replicates" (fun () ->
+        let pages = [ for broker in [ first; second ] -> snd (broker.Page "/metrics") ]
+
+        let count (line: string) =
+            pages |> List.filter _.Contains($"\n{line}") |> List.length
+
+        count "tansu_link_peers 1" = 2 && count "tansu_standby_lag_seconds " = 1)
+
+    send first [ "later" ]
     let variables = S3Server.environment (scene.Mock.Endpoint 0)
 
     let variable =
