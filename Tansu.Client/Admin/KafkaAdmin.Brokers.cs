@@ -21,14 +21,14 @@ internal sealed partial class KafkaAdmin
     public async Task<DescribeLogDirsResponse.DescribeLogDirsResult[]?> TryDescribeLogDirsAsync(int nodeId, CancellationToken cancellationToken)
     {
         var request = new DescribeLogDirsRequest { Topics = null };
-        var response = await TryAskAsync(Node(nodeId), request, cancellationToken);
+        var response = await TryAskAsync(client.Node(nodeId), request, cancellationToken);
         return response is { Results.Length: > 0 } ? response.Results : null;
     }
 
     /// <summary>Finds the levels of a broker's features.</summary>
     /// <exception cref="KafkaClientException">The broker does not answer.</exception>
     public async Task<BrokerFeatures> FeaturesAsync(int nodeId, CancellationToken cancellationToken) =>
-        FeaturesOf(await AskOnceAsync(Node(nodeId), VersionsRequest(), cancellationToken));
+        FeaturesOf(await AskOnceAsync(client.Node(nodeId), VersionsRequest(), cancellationToken));
 
     /// <summary>Finds the levels of the features of the first broker that responds.</summary>
     /// <exception cref="KafkaClientException">No broker responds.</exception>
@@ -55,7 +55,7 @@ internal sealed partial class KafkaAdmin
     public Task RaiseFeatureAsync(
         int nodeId, string feature, int level, bool validateOnly, CancellationToken cancellationToken) =>
         client.AskAsync(
-            Node(nodeId),
+            client.Node(nodeId),
             new UpdateFeaturesRequest
             {
                 FeatureUpdates = [new() { Feature = feature, MaxVersionLevel = (short)level }],
@@ -74,7 +74,7 @@ internal sealed partial class KafkaAdmin
     public async Task<string?> TryBrokerConfigAsync(int nodeId, string name, CancellationToken cancellationToken)
     {
         var request = ConfigRequest((sbyte)ConfigResourceType.Broker, nodeId.ToString(CultureInfo.InvariantCulture), name);
-        var response = await TryAskAsync(Node(nodeId), request, cancellationToken);
+        var response = await TryAskAsync(client.Node(nodeId), request, cancellationToken);
         return response is { Results: [{ Configs: [var config] }] } && config.Name == name ? config.Value : null;
     }
 
@@ -108,8 +108,6 @@ internal sealed partial class KafkaAdmin
 
         return byTopic;
     }
-
-    private Route Node(int nodeId) => token => client.NodeAsync(nodeId, token);
 
     // A list is useful without its details, so a broker that fails must neither end nor stall the command.
     private async Task<TResponse?> TryAskAsync<TRequest, TResponse>(

@@ -135,9 +135,9 @@ internal sealed partial class KafkaAdmin
         response => KafkaError.Of(Only(response.Results).ErrorCode, response.Results[0].ErrorMessage),
         cancellationToken)).Results[0];
 
-    private Route OwnerOf(ConfigResourceType resource, string name) => token =>
+    private Route OwnerOf(ConfigResourceType resource, string name) =>
         resource == ConfigResourceType.Broker
         && int.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out var id)
-            ? client.NodeAsync(id, token)
-            : client.AnyAsync(token);
+            ? client.Node(id)
+            : client.AnyAsync;
 }

@@ -79,9 +79,15 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
             : failure ?? new KafkaClientException("no bootstrap server specified", isRetriable: false);
     }
 
-    /// <summary>Returns a connection to a broker by its id.</summary>
-    /// <exception cref="KafkaClientException">The broker does not exist (any more), or cannot be reached.</exception>
-    public async Task<KafkaConnection> NodeAsync(int nodeId, CancellationToken cancellationToken)
+    /// <summary>Returns a connection to a broker that Metadata has listed, such as a leader.</summary>
+    /// <exception cref="KafkaClientException">The broker has left, which is retriable, or is down.</exception>
+    public Task<KafkaConnection> NodeAsync(int nodeId, CancellationToken cancellationToken) =>
+        NodeAsync(nodeId, isReplaceable: true, cancellationToken);
+
+    /// <summary>The route to one particular broker, whose absence is not retried.</summary>
+    public Route Node(int nodeId) => token => NodeAsync(nodeId, isReplaceable: false, token);
+
+    private async Task<KafkaConnection> NodeAsync(int nodeId, bool isReplaceable, CancellationToken cancellationToken)
     {
         var brokers = _brokers;
         if (brokers is null || !brokers.Nodes.ContainsKey(nodeId))
@@ -91,7 +97,7 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
 
         return brokers.Nodes.TryGetValue(nodeId, out var address)
             ? await ConnectAdvertisedAsync(address, cancellationToken)
-            : throw new KafkaClientException($"there is no broker {nodeId}", isRetriable: false);
+            : throw new KafkaClientException($"there is no broker {nodeId}", isRetriable: isReplaceable);
     }
 
     /// <summary>

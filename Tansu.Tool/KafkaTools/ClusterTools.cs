@@ -21,8 +21,7 @@ internal static class ClusterTools
         var request = new ApiVersionsRequest { ClientSoftwareName = "tansu", ClientSoftwareVersion = context.Version };
         foreach (var broker in brokers.Brokers)
         {
-            var served = await client.AskAsync(
-                token => client.NodeAsync(broker.NodeId, token), request, static _ => null, context.Stop);
+            var served = await client.AskAsync(client.Node(broker.NodeId), request, static _ => null, context.Stop);
             var rack = broker.Rack ?? "null";
             context.Line($"{broker.Host}:{broker.Port} (id: {broker.NodeId} rack: {rack} isFenced: false) -> (");
             context.Line(string.Join(",\n", served.ApiKeys.OrderBy(static api => api.ApiKey).Select(Describe)));

@@ -504,6 +504,52 @@ let private mockCluster =
             do! client.DisposeAsync()
         })
 
+let private produce request code =
+    let partition =
+        ProduceResponse.PartitionProduceResponse(Index = 0, ErrorCode = code)
+
+    let answered =
+        ProduceResponse.TopicProduceResponse(Name = "a", PartitionResponses = [| partition |])
+
+    ProduceResponse(Responses = [| answered |]) |> answer request
+
+let private batch () =
+    let batch = ProducerBatch(Tansu.Codec.Records.CompressionCodec.None)
+    batch.Writer.Append(0L, Nullable(), Nullable(ReadOnlyMemory [| 1uy |]), ReadOnlySpan())
+    batch
+
+let private departedLeader =
+    testCaseTask "a producer continues if another request has found that its leader left the cluster" (fun () ->
+        task {
+            let mutable leader = 2
+
+            let first, second =
+                two (fun _ ports request ->
+                    match request.ApiKey with
+                    | ApiKeys.ApiVersions -> allVersions () |> answer request
+                    | ApiKeys.Metadata ->
+                        metadata (List.take leader ports) 1 [| topic "a" [| leader |] |]
+                        |> answer request
+                    | ApiKeys.Produce -> produce request ErrorCode.None
+                    | _ -> unexpected request)
+
+            use first = first
+            use _ = second
+            let address = BrokerAddress("127.0.0.1", first.Port)
+            use client = new KafkaClient(ClientOptions(BootstrapServers = [| address |]))
+            let options = ProducerOptions(Topic = "a", Acks = 1s)
+
+            use! producer =
+                RecordProducer.OpenAsync(client, options, ignore, CancellationToken.None)
+
+            leader <- 1
+            let! _ = client.MetadataAsync([||], CancellationToken.None)
+            do! producer.SendAsync(batch (), CancellationToken.None)
+            do! producer.FlushAsync(CancellationToken.None).WaitAsync patience
+            Expect.equal producer.Written 1L "written records"
+            Expect.contains (keysSeen first) ApiKeys.Produce "the new leader"
+        })
+
 let private cancelledSend =
     testCaseTask "a batch that is given up before its turn does not keep others from being waited for" (fun () ->
         task {
@@ -511,15 +557,6 @@ let private cancelledSend =
             let mayAnswer = TaskCompletionSource()
             let mutable produced = 0
             let mutable port = 0
-
-            let produce request code =
-                let partition =
-                    ProduceResponse.PartitionProduceResponse(Index = 0, ErrorCode = code)
-
-                let answered =
-                    ProduceResponse.TopicProduceResponse(Name = "a", PartitionResponses = [| partition |])
-
-                ProduceResponse(Responses = [| answered |]) |> answer request
 
             use broker =
                 new FakeBroker(fun request ->
@@ -547,11 +584,6 @@ let private cancelledSend =
             let! producer =
                 RecordProducer.OpenAsync(client, options, ignore, CancellationToken.None)
 
-            let batch () =
-                let batch = ProducerBatch(options.Codec)
-                batch.Writer.Append(0L, Nullable(), Nullable(ReadOnlyMemory [| 1uy |]), ReadOnlySpan())
-                batch
-
             do! producer.SendAsync(batch (), CancellationToken.None)
             do! isAsked.Task.WaitAsync patience
             use stop = new CancellationTokenSource()
@@ -571,6 +603,7 @@ let tests =
     testList "client" [
         mockCluster
         cancelledSend
+        departedLeader
         oldBroker
         controller
         leaders
