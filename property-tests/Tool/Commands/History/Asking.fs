@@ -17,7 +17,7 @@ open Tansu.PropertyTests.CommandLine.HistoryRig
 /// The commands that change nothing, only add, or have another command that undoes them.
 let private harmless =
     "cluster,audit,cat produce,cat consume,topic list,topic describe,topic create,topic undelete,topic restore,\
-     standby status,standby drill,standby switch,standby lost,\
+     cat resend,standby status,standby drill,standby switch,standby lost,\
      group list,group describe,schema list,schema show,schema check,schema register,lake status,transaction list,\
      schema config,config get,user create,user list,acl create,acl list,quota set,quota list,quota delete,fork list,\
      mirror,perf produce,perf consume,perf latency,profile create,profile list,profile use,dump,verify-store,broker,\
