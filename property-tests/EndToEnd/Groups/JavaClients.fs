@@ -26,13 +26,16 @@ let private run (program: string) (flags: string) (arguments: string list) (inpu
     let folder = Jars.folder "kafka/libs"
     use broker = new FlaggedBroker(List.ofArray (flags.Split ' '))
 
+    // Kafka Streams needs most of a minute beside other tests.
+    let limit = 3.0 * patience
+
     // A program that waits for a lost record must not outlive its test.
     let command =
-        [ "--verbose"; string (patience.TotalSeconds - 2.0); "java" ]
+        [ "--verbose"; string (limit.TotalSeconds - 2.0); "java" ]
         @ argumentsOf folder program
         @ broker.Process.Bootstrap :: arguments
 
-    let output = (shell "timeout" command (String.Join('\n', input))).Result
+    let output = (shellWithin limit "timeout" command (String.Join('\n', input))).Result
     List.ofArray (output.Split('\n', StringSplitOptions.RemoveEmptyEntries))
 
 let private queue () =
