@@ -1,3 +1,4 @@
+using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
 using Tansu.Broker.Advice;
 using Tansu.Broker.Core;
@@ -51,11 +52,13 @@ internal sealed class OffsetCommitHandler(
         bool byId,
         TaskCompletionSource? submitted)
     {
-        // After a redirected commit, KafkaJS waits for its fetch from this broker, and hangs if that returns records.
-        var mayHang = context.Connection is { Handover.IsDraining: true, Software: ConnectionInfo.UnknownSoftware };
-        var (shard, denied) = mayHang
-            ? groupAccess.FindGroup(context, Operation.Read, request.GroupId)
-            : groupAccess.Coordinate(context, request.GroupId);
+        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId);
+        if (denied == ErrorCode.NotCoordinator && context.Connection.Software == ConnectionInfo.UnknownSoftware)
+        {
+            // After this error, KafkaJS waits for its fetch from this broker, and hangs if that returns records.
+            await context.Connection.Handover.Drained.WaitAsync(context.Stopping).Settled();
+        }
+
         if (shard is null)
         {
             return Respond(request, () => denied);

@@ -13,8 +13,8 @@ internal sealed class ConnectionHandover(Redirects? redirects)
     /// <summary>Cancelled when long polls should end, so that they can be redirected.</summary>
     public CancellationToken Begun => redirects?.IncludesAll ?? default;
 
-    /// <inheritdoc cref="Redirects.IsDraining"/>
-    public bool IsDraining => redirects is { IsDraining: true };
+    /// <inheritdoc cref="Redirects.Drained"/>
+    public Task Drained => redirects?.Drained ?? Task.CompletedTask;
 
     /// <summary>Returns true if a produce, fetch or transaction request must be rejected.</summary>
     public bool TryRedirect() => Count(Begun.IsCancellationRequested);

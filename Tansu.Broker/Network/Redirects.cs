@@ -7,8 +7,8 @@ namespace Tansu.Broker.Network;
 internal sealed class Redirects : IDisposable
 {
     private readonly CancellationTokenSource _all = new();
+    private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _includesMembers;
-    private volatile bool _isDrained;
     private int _connectionCount;
 
     public Redirects() => IncludesAll = _all.Token;
@@ -19,8 +19,8 @@ internal sealed class Redirects : IDisposable
     /// <summary>Cancelled once produce, fetch and transaction requests are redirected as well.</summary>
     public CancellationToken IncludesAll { get; }
 
-    /// <summary>Whether the handover has begun, but fetches may still deliver records.</summary>
-    public bool IsDraining => _includesMembers && !_isDrained;
+    /// <summary>Completes when fetches no longer deliver records, unless the handover is cut short.</summary>
+    public Task Drained => _drained.Task;
 
     /// <summary>The number of connections that have been redirected.</summary>
     public int ConnectionCount => Volatile.Read(ref _connectionCount);
@@ -32,7 +32,7 @@ internal sealed class Redirects : IDisposable
     public Task IncludeAllAsync() => _all.CancelAsync();
 
     /// <summary>Notes that the last fetches have had time to deliver their records.</summary>
-    public void EndDraining() => _isDrained = true;
+    public void EndDraining() => _drained.TrySetResult();
 
     /// <summary>Counts a connection's first redirect.</summary>
     public void CountConnection() => Interlocked.Increment(ref _connectionCount);

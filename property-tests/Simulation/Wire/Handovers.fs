@@ -210,12 +210,12 @@ let private commitsOutlastFetches (fleet: Fleet) =
         let stopping = fleet.Stop(1, 3500)
         do! fleet.Sleep 150
         do! expect ErrorCode.NotCoordinator (commit named)
-        do! expect ErrorCode.None (commit unnamed)
+        let committing = commit unnamed
         do! expect ErrorCode.NotLeaderOrFollower polling
         do! fleet.Sleep 300
-        do! expect ErrorCode.None (commit unnamed)
-        do! fleet.Sleep 300
-        do! expect ErrorCode.NotCoordinator (commit unnamed)
+        Expect.isFalse committing.IsCompleted "a fetch may still be reading"
+        do! expect ErrorCode.NotCoordinator committing
+        do! expectSuccessor unnamed
         do! stopping
     }
 
@@ -305,7 +305,7 @@ let private announcesOffsets (software: string) (sends: bool) (isWoken: bool) (f
 
 let private scenarios: (string * int * (Fleet -> Task<unit>)) list = [
     "clients of every role move", 2, everyRoleMoves
-    "KafkaJS may commit while fetches can deliver records", 2, commitsOutlastFetches
+    "KafkaJS's commit is redirected only after the last fetches", 2, commitsOutlastFetches
     "a member's next heartbeat is awaited", 2, lateHeartbeat 0.0
     "a member's next heartbeat is awaited on a slow store", 2, lateHeartbeat 100.0
     "records with acks=0 are stored", 2, withoutAcks
