@@ -2,7 +2,6 @@ using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
 using Tansu.Broker.Advice;
 using Tansu.Broker.Core;
-using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -52,13 +51,13 @@ internal sealed class OffsetCommitHandler(
         bool byId,
         TaskCompletionSource? submitted)
     {
-        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId);
-        if (denied == ErrorCode.NotCoordinator && context.Connection.Software == ConnectionInfo.UnknownSoftware)
+        if (context.Connection is { NamesSoftware: false, Handover.Draining: { } draining })
         {
-            // After this error, KafkaJS waits for its fetch from this broker, and hangs if that returns records.
-            await context.Connection.Handover.Drained.WaitAsync(context.Stopping).Settled();
+            // After a redirected commit, KafkaJS awaits its fetch from this broker, and hangs if that returns records.
+            await draining.WaitAsync(context.Stopping).Settled();
         }
 
+        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId);
         if (shard is null)
         {
             return Respond(request, () => denied);

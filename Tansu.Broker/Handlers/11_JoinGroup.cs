@@ -2,7 +2,6 @@ using System.Buffers.Binary;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
 using Tansu.Broker.Advice;
-using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -63,9 +62,7 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
     /// software get NOT_COORDINATOR. Java would then close its connection itself, without refreshing its metadata.
     /// </summary>
     private static ErrorCode ErrorOf(RequestContext context, Refusal refusal) =>
-        refusal.IsCommitOvertaken && context.Connection.Software == ConnectionInfo.UnknownSoftware
-            ? ErrorCode.NotCoordinator
-            : Errors.Of(refusal);
+        refusal.IsCommitOvertaken && !context.Connection.NamesSoftware ? ErrorCode.NotCoordinator : Errors.Of(refusal);
 
     private static JoinGroupResponse Refuse(RequestContext context, ErrorCode error, string memberId) => new()
     {

@@ -13,8 +13,8 @@ internal sealed class ConnectionHandover(Redirects? redirects)
     /// <summary>Cancelled when long polls should end, so that they can be redirected.</summary>
     public CancellationToken Begun => redirects?.IncludesAll ?? default;
 
-    /// <inheritdoc cref="Redirects.Drained"/>
-    public Task Drained => redirects?.Drained ?? Task.CompletedTask;
+    /// <summary>Null until group members are redirected, and then <see cref="Redirects.Drained"/>.</summary>
+    public Task? Draining => redirects is { IncludesMembers: true } ? redirects.Drained : null;
 
     /// <summary>Returns true if a produce, fetch or transaction request must be rejected.</summary>
     public bool TryRedirect() => Count(Begun.IsCancellationRequested);

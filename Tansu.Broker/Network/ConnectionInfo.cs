@@ -51,6 +51,9 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>The name and version of the client's software, with a space between them.</summary>
     public string Software { get; set; } = UnknownSoftware;
 
+    /// <summary>Whether the client has named its software. KafkaJS never does.</summary>
+    public bool NamesSoftware => Software != UnknownSoftware;
+
     /// <summary>Whether the client says that it is Tansu's tool or console. Any client can say so.</summary>
     public bool IsOwnTool => Software.StartsWith("tansu ", StringComparison.Ordinal);
 

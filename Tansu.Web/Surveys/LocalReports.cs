@@ -97,7 +97,7 @@ internal sealed class LocalReports(
             info.Listener,
             BrokerUsage.Cut(info.Principal).ToString(),
             info.Sender?.ClientId,
-            info.Software == ConnectionInfo.UnknownSoftware ? null : info.Software,
+            info.NamesSoftware ? info.Software : null,
             (long)age.TotalMilliseconds,
             info.LastApi,
             (long)(info.LastRequestAt == 0 ? age : info.TimeProvider.GetElapsedTime(info.LastRequestAt))

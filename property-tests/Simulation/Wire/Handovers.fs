@@ -215,7 +215,19 @@ let private commitsOutlastFetches (fleet: Fleet) =
         do! fleet.Sleep 300
         Expect.isFalse committing.IsCompleted "a fetch may still be reading"
         do! expect ErrorCode.NotCoordinator committing
+        do! fleet.Sleep 800
         do! expectSuccessor unnamed
+        do! stopping
+    }
+
+let private delayedCommitIsReleased (fleet: Fleet) =
+    task {
+        let! client = memberAt fleet 1
+        let stopping = fleet.Stop(1, 1500)
+        do! fleet.Sleep 150
+        let committing = commit client
+        do! fleet.Stop(2, 1500)
+        do! expect ErrorCode.NotCoordinator committing
         do! stopping
     }
 
@@ -306,6 +318,7 @@ let private announcesOffsets (software: string) (sends: bool) (isWoken: bool) (f
 let private scenarios: (string * int * (Fleet -> Task<unit>)) list = [
     "clients of every role move", 2, everyRoleMoves
     "KafkaJS's commit is redirected only after the last fetches", 2, commitsOutlastFetches
+    "a delayed commit gets its response if the handover is cut short", 2, delayedCommitIsReleased
     "a member's next heartbeat is awaited", 2, lateHeartbeat 0.0
     "a member's next heartbeat is awaited on a slow store", 2, lateHeartbeat 100.0
     "records with acks=0 are stored", 2, withoutAcks
