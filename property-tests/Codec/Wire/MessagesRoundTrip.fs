@@ -241,7 +241,8 @@ let private table =
                  || fst (ApiKeys.TryGet 4s))
                 "unknown"
 
-            Expect.equal ApiKeys.All.Count 69 "all"
+            let ofApis = messages |> Seq.filter (fun message -> message.spec.apiKey >= 0)
+            Expect.equal (2 * ApiKeys.All.Count) (Seq.length ofApis) "a request and a response for each API"
         }
 
         test "knows which headers go with a version" {
