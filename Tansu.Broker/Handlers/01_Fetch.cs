@@ -104,6 +104,12 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
                 reader.CheckAgain();
             }
 
+            if (context.Connection is { Handover.IsInNoticePeriod: true, NamesSoftware: false })
+            {
+                // KafkaJS hangs if this broker sends records after it has redirected a commit.
+                await context.Connection.Handover.WaitForNoticeEndAsync(context.Stopping);
+            }
+
             if (context.Connection.Handover.TryRedirect())
             {
                 scope.Partitions.ForEach(static partition => partition.Redirect());

@@ -1,4 +1,3 @@
-using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
 using Tansu.Broker.Advice;
 using Tansu.Broker.Core;
@@ -51,12 +50,6 @@ internal sealed class OffsetCommitHandler(
         bool byId,
         TaskCompletionSource? submitted)
     {
-        if (context.Connection is { NamesSoftware: false, Handover.Draining: { } draining })
-        {
-            // After a redirected commit, KafkaJS awaits its fetch from this broker, and hangs if that returns records.
-            await draining.WaitAsync(context.Stopping).Settled();
-        }
-
         var (shard, denied) = groupAccess.Coordinate(context, request.GroupId);
         if (shard is null)
         {

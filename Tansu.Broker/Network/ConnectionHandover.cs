@@ -1,3 +1,5 @@
+using Tansu.Adapters.Threads;
+
 namespace Tansu.Broker.Network;
 
 /// <summary>A connection's part in the handover of a stopping broker's clients.</summary>
@@ -13,8 +15,15 @@ internal sealed class ConnectionHandover(Redirects? redirects)
     /// <summary>Cancelled when long polls should end, so that they can be redirected.</summary>
     public CancellationToken Begun => redirects?.IncludesAll ?? default;
 
-    /// <summary>Null until group members are redirected, and then <see cref="Redirects.Drained"/>.</summary>
-    public Task? Draining => redirects is { IncludesMembers: true } ? redirects.Drained : null;
+    /// <summary>Whether group members are redirected already, but other requests not yet.</summary>
+    public bool IsInNoticePeriod => redirects is { IncludesMembers: true } && !Begun.IsCancellationRequested;
+
+    /// <summary>Completes when all requests are redirected, or the broker stops before that.</summary>
+    public async Task WaitForNoticeEndAsync(CancellationToken stopping)
+    {
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(Begun, stopping);
+        await new TaskCompletionSource().Task.WaitAsync(ended.Token).Settled();
+    }
 
     /// <summary>Returns true if a produce, fetch or transaction request must be rejected.</summary>
     public bool TryRedirect() => Count(Begun.IsCancellationRequested);

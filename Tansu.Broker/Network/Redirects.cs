@@ -7,7 +7,6 @@ namespace Tansu.Broker.Network;
 internal sealed class Redirects : IDisposable
 {
     private readonly CancellationTokenSource _all = new();
-    private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _includesMembers;
     private int _connectionCount;
 
@@ -19,9 +18,6 @@ internal sealed class Redirects : IDisposable
     /// <summary>Cancelled once produce, fetch and transaction requests are redirected as well.</summary>
     public CancellationToken IncludesAll { get; }
 
-    /// <summary>Completes when fetches no longer deliver records, unless the handover is cut short.</summary>
-    public Task Drained => _drained.Task;
-
     /// <summary>The number of connections that have been redirected.</summary>
     public int ConnectionCount => Volatile.Read(ref _connectionCount);
 
@@ -30,9 +26,6 @@ internal sealed class Redirects : IDisposable
 
     /// <summary>Begins to redirect the other clients, and wakes waiting requests.</summary>
     public Task IncludeAllAsync() => _all.CancelAsync();
-
-    /// <summary>Notes that the last fetches have had time to deliver their records.</summary>
-    public void EndDraining() => _drained.TrySetResult();
 
     /// <summary>Counts a connection's first redirect.</summary>
     public void CountConnection() => Interlocked.Increment(ref _connectionCount);

@@ -55,11 +55,6 @@ internal sealed class ClientHandover(Cluster cluster, KafkaListeners listeners, 
                 await redirects.IncludeAllAsync();
             }
 
-            if (nowMs >= noticeEndMs + Handover.DrainMs)
-            {
-                redirects.EndDraining();
-            }
-
             // Read the clients before the count, so that a member that is redirected in between is not missed.
             RemainingClient[] clients = [.. listeners.Connections.Select(Describe)];
             if (redirects.ConnectionCount > redirected)

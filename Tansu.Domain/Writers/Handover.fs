@@ -24,10 +24,6 @@ module Handover =
     /// advertise a departed node for up to a second.
     let noticeMs (isLinked: bool) = if isLinked then 200L else 1200L
 
-    /// The time after the notice period in which fetches that were already reading deliver their records.
-    [<Literal>]
-    let DrainMs = 500L
-
     /// Whether to stay for a client. `quietMs` is the time since the notice period ended or another connection got its
     /// first redirect, whichever was later.
     let waitsFor (quietMs: int64) (client: RemainingClient) =

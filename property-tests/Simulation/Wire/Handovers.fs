@@ -179,6 +179,7 @@ let private everyRoleMoves (fleet: Fleet) =
         do!
             Task.WhenAll [
                 expect ErrorCode.NotLeaderOrFollower (produce client)
+                expect moved (commit client)
                 expect moved (heartbeat client)
                 expect moved (client.Send<_, JoinGroupResponse>(timeout, 3, joinRequest "g" ""))
                 expect moved (client.Send<_, SyncGroupResponse>(timeout, 3, SyncGroupRequest(GroupId = "g")))
@@ -193,7 +194,6 @@ let private everyRoleMoves (fleet: Fleet) =
             ]
 
         do! fleet.Sleep 800
-        do! expect moved (commit client)
         do! expectSuccessor client
         do! stopping
         let! retried = produce first
@@ -201,33 +201,39 @@ let private everyRoleMoves (fleet: Fleet) =
     }
 
 /// KafkaJS, which does not name its software, hangs if it gets records just after a redirected commit.
-let private commitsOutlastFetches (fleet: Fleet) =
+let private noRecordsAfterRedirect (fleet: Fleet) =
     task {
         let! unnamed = memberAt fleet 1
         let named = fleet.Connect 1
         do! introduce "librdkafka" named
-        let polling = fetch (fleet.Connect 1)
-        let stopping = fleet.Stop(1, 3500)
-        do! fleet.Sleep 150
-        do! expect ErrorCode.NotCoordinator (commit named)
-        let committing = commit unnamed
-        do! expect ErrorCode.NotLeaderOrFollower polling
-        do! fleet.Sleep 300
-        Expect.isFalse committing.IsCompleted "a fetch may still be reading"
-        do! expect ErrorCode.NotCoordinator committing
-        do! fleet.Sleep 800
+        do! expect ErrorCode.None (produce named)
+        let stopping = fleet.Stop(1, 3000)
+        do! fleet.Sleep 100
+        // A delay of this error would make aiokafka hang if it closes meanwhile.
+        do! expect ErrorCode.NotCoordinator (commit unnamed)
+        let held = fetch unnamed
+        do! expect ErrorCode.None (fetch named)
+        Expect.isFalse held.IsCompleted "other brokers may still send the client here"
+        do! expect ErrorCode.NotLeaderOrFollower held
         do! expectSuccessor unnamed
         do! stopping
     }
 
-let private delayedCommitIsReleased (fleet: Fleet) =
+let private heldFetchIsReleased (fleet: Fleet) =
     task {
         let! client = memberAt fleet 1
-        let stopping = fleet.Stop(1, 1500)
-        do! fleet.Sleep 150
-        let committing = commit client
-        do! fleet.Stop(2, 1500)
-        do! expect ErrorCode.NotCoordinator committing
+        do! expect ErrorCode.None (produce client)
+        let stopping = fleet.Stop(1, 1200)
+        do! fleet.Sleep 100
+        let held = fetch client
+        do! fleet.Stop(2, 1200)
+        let! response = held
+
+        Expect.contains
+            [ ErrorCode.None; ErrorCode.NotLeaderOrFollower ]
+            (Clients.Errors.firstIn response)
+            "the notice period may end first"
+
         do! stopping
     }
 
@@ -317,8 +323,8 @@ let private announcesOffsets (software: string) (sends: bool) (isWoken: bool) (f
 
 let private scenarios: (string * int * (Fleet -> Task<unit>)) list = [
     "clients of every role move", 2, everyRoleMoves
-    "KafkaJS's commit is redirected only after the last fetches", 2, commitsOutlastFetches
-    "a delayed commit gets its response if the handover is cut short", 2, delayedCommitIsReleased
+    "KafkaJS gets no records after a redirected commit", 2, noRecordsAfterRedirect
+    "a held fetch gets its response if the handover is cut short", 2, heldFetchIsReleased
     "a member's next heartbeat is awaited", 2, lateHeartbeat 0.0
     "a member's next heartbeat is awaited on a slow store", 2, lateHeartbeat 100.0
     "records with acks=0 are stored", 2, withoutAcks
