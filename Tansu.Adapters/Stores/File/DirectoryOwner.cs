@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
 using Microsoft.Win32.SafeHandles;
@@ -40,6 +41,7 @@ internal sealed class DirectoryOwner : IDisposable
     private readonly SafeFileHandle? _handle;
     private readonly TaskCompletionSource _lost = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly ITimer _timer;
+    private readonly ConcurrentDictionary<string, bool> _openedLogs = new(StringComparer.Ordinal);
 
     private DirectoryOwner(string directory, string path, byte[] text, SafeFileHandle? handle, bool mustFence, TimeProvider clock)
     {
@@ -51,7 +53,7 @@ internal sealed class DirectoryOwner : IDisposable
         _timer = clock.CreateTimer(_ => Look(), null, LookInterval, LookInterval);
     }
 
-    /// <summary>Whether the previous broker did not stop in order, and may still write from another system.</summary>
+    /// <summary>Whether an earlier broker did not stop in order, and may still write from another system.</summary>
     public bool MustFence { get; }
 
     /// <summary>Whether other systems may write to the directory, whatever its locks say.</summary>
@@ -137,10 +139,13 @@ internal sealed class DirectoryOwner : IDisposable
         }
     }
 
+    /// <summary>Notes that a log is open, and so continues in a file that no older broker can write to.</summary>
+    public void NoteOpened(string logName) => _openedLogs[logName] = true;
+
     public void Dispose()
     {
         _timer.Dispose();
-        if (IsOwn(null))
+        if (!HasUnfencedLog() && IsOwn(null))
         {
             // Empty the file instead of deleting it: a new broker may have it open already.
             File.OpenHandle(_path, FileMode.Truncate, FileAccess.Write, SharedFiles.WithAll).Dispose();
@@ -150,6 +155,23 @@ internal sealed class DirectoryOwner : IDisposable
     }
 
     private static string PathIn(string directory) => Path.Combine(directory, "lock-holder");
+
+    /// <summary>Whether this broker has left a log for the next one to fence, as after a failed start.</summary>
+    private bool HasUnfencedLog()
+    {
+        try
+        {
+            return MustFence && new DirectoryInfo(_directory).EnumerateDirectories().Any(directory =>
+                !_openedLogs.ContainsKey(directory.Name)
+                && !directory.Name.StartsWith(StoreVerifier.ScratchPrefix, StringComparison.Ordinal)
+                && directory.EnumerateFiles("*" + LogFile.Suffix, new EnumerationOptions { IgnoreInaccessible = true })
+                    .Any(static file => LogFile.TryParse(file.Name, LogFile.Suffix, out _)));
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return true;
+        }
+    }
 
     private bool IsOwn(SafeFileHandle? handle)
     {

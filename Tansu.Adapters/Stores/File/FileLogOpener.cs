@@ -101,6 +101,7 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
                 }
             }
 
+            context.Owner?.NoteOpened(name);
             return new FileEventLog(context, files, writer, new FileSnapshots(context, name, _directory));
         }
         catch
@@ -132,21 +133,11 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
     {
         if (found.Count == 0)
         {
-            return (FileLogWriter.Create(context, new LogFile(_directory, 1)), null);
+            return (FileLogWriter.Create(context, new LogFile(_directory, 1), mustBeNew: true), null);
         }
 
         var file = found[^1];
-        while (context.Owner is { MustFence: true } && (_mark ?? 0) < file.FirstNumber
-            && TryReplaceEmpty(file, out var fresh))
-        {
-            if (fresh is not null)
-            {
-                return (fresh, null);
-            }
-        }
-
-        var handle = FileLogWriter.OpenForWriting(
-            file.Path, context.Options.IsReadOnly ? FileMode.Open : FileMode.OpenOrCreate);
+        var handle = FileLogWriter.OpenForWriting(file.Path, FileMode.Open);
         try
         {
             // Check the bytes on the disk, not the kernel's copy. A killed broker may have left the newest entry only
@@ -155,6 +146,12 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             DiskCalls.DropCache(handle);
             var scan = LogFileScan.Read(file.Path, handle, file.FirstNumber, withPayloads: true, _mark ?? 0);
             CheckTail(file, handle, scan);
+            if (scan.Index.Count == 0 && context.Owner is { MustFence: true })
+            {
+                // An older broker may still have the file open. Replace it, since the next would get the same name.
+                handle.Dispose();
+                return (FileLogWriter.Create(context, file), null);
+            }
 
             file.Count = scan.Index.Count;
             return (new OpenLogFile(file, handle, scan.Index), scan);
@@ -164,70 +161,6 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             handle.Dispose();
             throw;
         }
-    }
-
-    /// <summary>Replaces a log file without entries by a new file of the same name.</summary>
-    /// <remarks>
-    /// An older broker may still have the empty file open. The log cannot leave it for another file, because that file
-    /// would get the same name.
-    /// </remarks>
-    /// <param name="file">The log's last file.</param>
-    /// <param name="fresh">
-    /// The new file. Null if the old file has changed meanwhile, so that the caller must check it again.
-    /// </param>
-    /// <returns>False if the file has entries.</returns>
-    /// <exception cref="StoreRefusedException">A newer broker has taken over, and the file belongs to it.</exception>
-    private bool TryReplaceEmpty(LogFile file, out OpenLogFile? fresh)
-    {
-        fresh = null;
-        if (HasEntries(file, file.Path))
-        {
-            return false;
-        }
-
-        context.Owner!.Check();
-
-        // Check the file again before deleting it: a newer broker may have written to it meanwhile.
-        var aside = file.Path + ".aside";
-        SharedFiles.Move(file.Path, aside, overwrite: true);
-        if (HasEntries(file, aside))
-        {
-            SharedFiles.Move(aside, file.Path, overwrite: false);
-            context.Owner.Check();
-            return true;
-        }
-
-        SharedFiles.Delete(aside);
-        try
-        {
-            fresh = FileLogWriter.Create(context, file, mustBeNew: true);
-        }
-        catch (IOException) when (File.Exists(file.Path))
-        {
-            // Another broker, older or newer, created the file first.
-            context.Owner.Check();
-        }
-
-        return true;
-    }
-
-    /// <summary>Whether a file has entries, undamaged or damaged.</summary>
-    private static bool HasEntries(LogFile file, string path)
-    {
-        using var handle = FileLogWriter.OpenForWriting(path, FileMode.Open);
-        if (RandomAccess.GetLength(handle) == 0)
-        {
-            return false;
-        }
-
-        var scan = LogFileScan.Read(path, handle, file.FirstNumber, withPayloads: false);
-        if (scan.Index.Count == 1)
-        {
-            // The only entry may have a whole head and a torn payload. Cutting it would leave the file empty.
-            scan = LogFileScan.Read(path, handle, file.FirstNumber, withPayloads: true);
-        }
-
-        return scan.Index.Count > 0 || (scan.FileTail != FileTail.Zeros && scan.FindEntryAfterDamage(handle, file.FirstNumber) is not null);
     }
 
     /// <summary>
@@ -277,8 +210,13 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             return;
         }
 
-        context.Disk.Truncate(handle, end);
-        context.Disk.SyncData(handle);
+        // A broker that fences may truncate only after it has left the file.
+        if (context.Owner is not { MustFence: true })
+        {
+            context.Disk.Truncate(handle, end);
+            context.Disk.SyncData(handle);
+        }
+
         context.Notice(
             $"Log {name}: truncated {scan.Length - end} bytes from {file.Path} after byte {end}: the write of entry "
             + $"{damagedNumber} was never completed.");

@@ -145,11 +145,33 @@ internal sealed class FileLogWriter
     /// Seals the active file and continues in a new one. A broker that still has the old file open can then not
     /// overwrite new entries (<see cref="DirectoryOwner"/>).
     /// </summary>
+    /// <remarks>
+    /// The old file is truncated last. Until the next file exists, that broker may complete one more entry, and a newer
+    /// broker may build on it.
+    /// </remarks>
     public void LeaveFile()
     {
         lock (_gate)
         {
-            _context.Write(Roll);
+            var left = _context.OpenFiles.TryRent(_active.File)!;
+            try
+            {
+                // Keep Roll and Close from truncating.
+                _fileEnd = left.Index.End;
+                _context.Write(Roll);
+                _context.Disk.Truncate(left.Handle, left.Index.End);
+                _context.Disk.SyncData(left.Handle);
+            }
+            catch (IOException error) when (SystemErrors.IsFull(error) && _active == left)
+            {
+                // The reserve is used up, so only truncating first can make room for the index.
+                _fileEnd = RandomAccess.GetLength(left.Handle);
+                Roll();
+            }
+            finally
+            {
+                _context.OpenFiles.Return(left);
+            }
         }
     }
 
@@ -466,7 +488,7 @@ internal sealed class FileLogWriter
         _rolling = true;
         var file = new LogFile(_files.Directory, _files.NextNumber);
         var spareId = _spares.TryGive(file);
-        var next = Create(_context, file, isSpare: spareId is not null, mustBeNew: isFirstTry && _context.Owner is { IsShared: true });
+        var next = Create(_context, file, isSpare: spareId is not null, mustBeNew: isFirstTry);
         var length = RandomAccess.GetLength(next.Handle);
         _context.OpenFiles.AddActive(next);
         _files.Add(next.File);
@@ -487,10 +509,15 @@ internal sealed class FileLogWriter
     /// Whether the file is a spare one that has got its new name. Its beginning is already durable, and older bytes
     /// follow.
     /// </param>
-    /// <param name="mustBeNew">Whether to fail if another broker has created the file.</param>
+    /// <param name="mustBeNew">On a shared file system, whether to fail instead of replacing an existing file.</param>
     public static OpenLogFile Create(FileStoreContext context, LogFile file, bool isSpare = false, bool mustBeNew = false)
     {
-        var handle = OpenForWriting(file.Path, mustBeNew ? FileMode.CreateNew : FileMode.OpenOrCreate);
+        if (context.Owner is { IsShared: true } owner)
+        {
+            return CreateAsOwner(context, owner, file, overwrite: !mustBeNew);
+        }
+
+        var handle = OpenForWriting(file.Path);
         try
         {
             if (!isSpare)
@@ -505,6 +532,30 @@ internal sealed class FileLogWriter
 
             DiskSync.SyncDirectory(Path.GetDirectoryName(file.Path)!);
             return new OpenLogFile(file, handle, new EntryIndex(isSpare ? EntryFrame.BeginningBytes : 0));
+        }
+        catch
+        {
+            handle.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Creates a log file by a rename, which a paused broker cannot complete after a takeover.</summary>
+    private static OpenLogFile CreateAsOwner(
+        FileStoreContext context, DirectoryOwner owner, LogFile file, bool overwrite)
+    {
+        DurableFile.Replace(
+            context.TemporaryDirectory,
+            file.Path,
+            ReadOnlyMemory<byte>.Empty,
+            ReadOnlySequence<byte>.Empty,
+            (temporary, path) => context.RenameAsOwner(temporary, path, overwrite));
+        var handle = OpenForWriting(file.Path, FileMode.Open);
+        try
+        {
+            // A newer broker may have replaced the file before it was opened.
+            owner.Check();
+            return new OpenLogFile(file, handle, new EntryIndex());
         }
         catch
         {

@@ -234,6 +234,7 @@ public sealed class FileStore : IStore, IResettableStore
     /// Deletes the files that a killed writer has left without their names. The folder may have a person's files too.
     /// Ours are named by a random UUID, and are younger than the lock file, which the first opening has made.
     /// </summary>
+    /// <remarks>Also fences older brokers (<see cref="FileStoreContext.RenameAsOwner(string, string)"/>).</remarks>
     private static void DeleteLeftovers(FileStoreContext context)
     {
         var firstOpened = File.GetLastWriteTimeUtc(Path.Combine(context.Directory, "lock"));
@@ -259,14 +260,14 @@ public sealed class FileStore : IStore, IResettableStore
         {
             if (!FileErrors.Exists(path))
             {
-                _context.Owner?.Check();
                 ChecksummedFile.Write(
                     _context.TemporaryDirectory,
                     path,
                     FileKind.Cluster,
                     0,
                     0,
-                    new ReadOnlySequence<byte>(proposed));
+                    new ReadOnlySequence<byte>(proposed),
+                    _context.RenameAsOwner);
             }
 
             return ReadCluster(path);

@@ -83,5 +83,29 @@ internal sealed record FileStoreContext(string Directory, StoreOptions Options, 
         }
     }
 
+    /// <summary>Gives a temporary file its final name, unless a newer broker has begun to read the directory.</summary>
+    /// <remarks>
+    /// A broker may pause after the check. A newer one deletes the temporary files before it reads anything, so the
+    /// rename then fails.
+    /// </remarks>
+    /// <exception cref="StoreRefusedException">A newer broker has taken over.</exception>
+    public void RenameAsOwner(string temporary, string path, bool overwrite)
+    {
+        Owner?.Check();
+        try
+        {
+            Disk.Move(temporary, path, overwrite);
+        }
+        catch (IOException)
+        {
+            // Report the takeover instead of the missing file.
+            Owner?.Check();
+            throw;
+        }
+    }
+
+    /// <inheritdoc cref="RenameAsOwner(string, string, bool)"/>
+    public void RenameAsOwner(string temporary, string path) => RenameAsOwner(temporary, path, overwrite: true);
+
     public void Notice(string message) => Options.OnNotice?.Invoke(message);
 }

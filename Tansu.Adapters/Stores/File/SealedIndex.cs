@@ -16,7 +16,8 @@ internal static class SealedIndex
             FileKind.Index,
             file.FirstNumber,
             index.End,
-            new ReadOnlySequence<byte>(index.ToBytes())));
+            new ReadOnlySequence<byte>(index.ToBytes()),
+            context.RenameAsOwner));
 
     /// <summary>
     /// Returns the number of entries in a sealed file according to its index. Null if the index cannot be trusted.

@@ -44,6 +44,7 @@ let tests =
             FileSpares.tests
             FileModes.tests
             FileOwners.tests
+            FileTakeovers.tests
             Tier.ci FileModel.tests
             FileDurability.tests
         ]

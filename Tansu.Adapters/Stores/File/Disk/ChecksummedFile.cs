@@ -45,7 +45,8 @@ internal static class ChecksummedFile
         FileKind kind,
         long number,
         long covers,
-        ReadOnlySequence<byte> content)
+        ReadOnlySequence<byte> content,
+        Action<string, string>? rename = null)
     {
         var header = new byte[HeaderSize];
         Magic.CopyTo(header);
@@ -62,7 +63,7 @@ internal static class ChecksummedFile
 
         BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(32), crc);
         BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(CheckedBytes), Crc32C.Append(0, header.AsSpan(0, CheckedBytes)));
-        DurableFile.Replace(temporaryDirectory, path, header, content);
+        DurableFile.Replace(temporaryDirectory, path, header, content, rename);
     }
 
     /// <summary>

@@ -59,4 +59,7 @@ internal class Disk
 
     /// <summary>Sets the file's length in bytes.</summary>
     public virtual void Truncate(SafeFileHandle handle, long length) => RandomAccess.SetLength(handle, length);
+
+    /// <inheritdoc cref="SharedFiles.Move"/>
+    public virtual void Move(string path, string newPath, bool overwrite) => SharedFiles.Move(path, newPath, overwrite);
 }

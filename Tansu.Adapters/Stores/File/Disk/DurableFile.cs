@@ -18,12 +18,15 @@ internal static class DurableFile
     /// <param name="path">The file's final name, in an existing directory.</param>
     /// <param name="header">The first bytes; may be empty.</param>
     /// <param name="content">The bytes after the header.</param>
+    /// <param name="rename">Replaces the plain rename from the temporary name to the final one.</param>
     public static void Replace(
         string temporaryDirectory,
         string path,
         ReadOnlyMemory<byte> header,
-        ReadOnlySequence<byte> content)
+        ReadOnlySequence<byte> content,
+        Action<string, string>? rename = null)
     {
+        rename ??= static (from, to) => SharedFiles.Move(from, to, overwrite: true);
         var temporary = Path.Combine(temporaryDirectory, Guid.NewGuid().ToString("N"));
         try
         {
@@ -32,9 +35,9 @@ internal static class DurableFile
                 WriteDurably(handle, header, content);
             }
 
-            SharedFiles.Move(temporary, path, overwrite: true);
+            rename(temporary, path);
         }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        catch
         {
             SharedFiles.Delete(temporary);
             throw;

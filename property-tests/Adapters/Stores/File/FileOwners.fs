@@ -13,7 +13,7 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.Stores.Helpers
 
 /// Disk that grants the lock to every broker. Runs `before` ahead of each write.
-type private GrantingDisk(isLocal: bool, before: unit -> unit) =
+type internal GrantingDisk(isLocal: bool, before: unit -> unit) =
     inherit Disk()
 
     override _.OpenLocked path =
