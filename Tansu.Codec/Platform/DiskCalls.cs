@@ -10,7 +10,9 @@ public static class DiskCalls
     private const int DoNotWait = 8;
     private const uint RangeWrite = 2;
     private const int AtEmptyPath = 0x1000;
+    private const int AtForceSync = 0x2000;
     private const uint StatXLinks = 4;
+    private const uint StatXSize = 0x200;
     private const int LockExclusive = 2;
     private const int LockWithoutWaiting = 4;
 
@@ -133,6 +135,26 @@ public static class DiskCalls
         {
             // An older C library lacks the call.
             return null;
+        }
+    }
+
+    /// <summary>Makes the kernel ask the file server for a file's length. On FUSE, opening the file does not.</summary>
+    public static unsafe void RefreshLength(string path)
+    {
+        if (!OperatingSystem.IsLinux())
+        {
+            return;
+        }
+
+        var found = stackalloc uint[64];
+        try
+        {
+            // Ignore the result: the caller reads the file next, which reports any error.
+            _ = Libc.StatX(Libc.WorkingDirectory, path, AtForceSync, StatXSize, found);
+        }
+        catch (EntryPointNotFoundException)
+        {
+            // An older C library lacks the call.
         }
     }
 

@@ -9,6 +9,9 @@ internal static unsafe partial class Libc
     /// <summary>EINTR.</summary>
     public const int Interrupted = 4;
 
+    /// <summary>AT_FDCWD on Linux.</summary>
+    public const int WorkingDirectory = -100;
+
     /// <summary>EAGAIN, which is also EWOULDBLOCK.</summary>
     public static int Again => OperatingSystem.IsLinux() ? 11 : 35;
 

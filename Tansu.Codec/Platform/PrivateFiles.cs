@@ -137,7 +137,6 @@ public static class PrivateFiles
     /// <summary>The owner of a directory on Linux. Null if that is root, or if the directory is sticky.</summary>
     public static unsafe (uint User, uint Group)? OwnerOf(string directory)
     {
-        const int WorkingDirectory = -100;
         const uint ModeAndOwner = 0x2 | 0x8 | 0x10;
         if (!OperatingSystem.IsLinux())
         {
@@ -148,7 +147,7 @@ public static class PrivateFiles
         var found = stackalloc uint[64];
         try
         {
-            return Libc.StatX(WorkingDirectory, directory, 0, ModeAndOwner, found) == 0
+            return Libc.StatX(Libc.WorkingDirectory, directory, 0, ModeAndOwner, found) == 0
                 && (found[0] & ModeAndOwner) == ModeAndOwner
                 && found[5] != 0
                 && (*(ushort*)(found + 7) & (int)UnixFileMode.StickyBit) == 0

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
 using Microsoft.Win32.SafeHandles;
@@ -26,7 +25,8 @@ namespace Tansu.Adapters.Stores;
 /// behind the end of a sealed file, where no broker reads it (<see cref="SealedIndex"/>).</para>
 /// <para><b>Caches.</b> Both arguments need reads that find the writes of others. Within one system an open file shows
 /// them. Between systems caches may be old, but opening a file asks the server (NFS: close-to-open; FUSE and SMB drop
-/// their pages). There the broker opens the file anew for each check.</para>
+/// their pages). There the broker opens the file anew for each check. FUSE keeps a file's cached length, so a start
+/// refreshes that too.</para>
 /// </remarks>
 internal sealed class DirectoryOwner : IDisposable
 {
@@ -41,7 +41,6 @@ internal sealed class DirectoryOwner : IDisposable
     private readonly SafeFileHandle? _handle;
     private readonly TaskCompletionSource _lost = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly ITimer _timer;
-    private readonly ConcurrentDictionary<string, bool> _openedLogs = new(StringComparer.Ordinal);
 
     private DirectoryOwner(string directory, string path, byte[] text, SafeFileHandle? handle, bool mustFence, TimeProvider clock)
     {
@@ -53,8 +52,11 @@ internal sealed class DirectoryOwner : IDisposable
         _timer = clock.CreateTimer(_ => Look(), null, LookInterval, LookInterval);
     }
 
-    /// <summary>Whether an earlier broker did not stop in order, and may still write from another system.</summary>
-    public bool MustFence { get; }
+    /// <summary>
+    /// Whether an earlier broker did not stop in order, and may still write from another system. Unless this is cleared
+    /// before disposal, the next broker must fence too.
+    /// </summary>
+    public bool MustFence { get; set; }
 
     /// <summary>Whether other systems may write to the directory, whatever its locks say.</summary>
     public bool IsShared => _handle is null;
@@ -79,6 +81,7 @@ internal sealed class DirectoryOwner : IDisposable
         var handle = PrivateFiles.Open(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, SharedFiles.WithAll);
         try
         {
+            DiskCalls.RefreshLength(path);
             var hadOwner = RandomAccess.GetLength(handle) > 0;
             RandomAccess.Write(handle, text, 0);
             RandomAccess.SetLength(handle, text.Length);
@@ -139,13 +142,10 @@ internal sealed class DirectoryOwner : IDisposable
         }
     }
 
-    /// <summary>Notes that a log is open, and so continues in a file that no older broker can write to.</summary>
-    public void NoteOpened(string logName) => _openedLogs[logName] = true;
-
     public void Dispose()
     {
         _timer.Dispose();
-        if (!HasUnfencedLog() && IsOwn(null))
+        if (!MustFence && IsOwn(null))
         {
             // Empty the file instead of deleting it: a new broker may have it open already.
             File.OpenHandle(_path, FileMode.Truncate, FileAccess.Write, SharedFiles.WithAll).Dispose();
@@ -155,23 +155,6 @@ internal sealed class DirectoryOwner : IDisposable
     }
 
     private static string PathIn(string directory) => Path.Combine(directory, "lock-holder");
-
-    /// <summary>Whether this broker has left a log for the next one to fence, as after a failed start.</summary>
-    private bool HasUnfencedLog()
-    {
-        try
-        {
-            return MustFence && new DirectoryInfo(_directory).EnumerateDirectories().Any(directory =>
-                !_openedLogs.ContainsKey(directory.Name)
-                && !directory.Name.StartsWith(StoreVerifier.ScratchPrefix, StringComparison.Ordinal)
-                && directory.EnumerateFiles("*" + LogFile.Suffix, new EnumerationOptions { IgnoreInaccessible = true })
-                    .Any(static file => LogFile.TryParse(file.Name, LogFile.Suffix, out _)));
-        }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
-        {
-            return true;
-        }
-    }
 
     private bool IsOwn(SafeFileHandle? handle)
     {

@@ -159,8 +159,8 @@ internal sealed class FileLogFiles(FileStoreContext context, string name, string
                 return null;
             }
 
-            // On a shared file system, versions up to 0.6.0 delete a file without entries and create it anew. After a
-            // crash in between, only the file before it tells the log's number.
+            // On a shared file system, a start may delete a file without entries and create it anew. After a crash in
+            // between, only the file before it tells the log's number.
             if (_files[1].Count == 0 && context.Owner is { IsShared: true })
             {
                 return null;

@@ -27,6 +27,9 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
 
         var files = List();
 
+        // An outdated length would hide another system's entries, and recovery would then discard them.
+        files.ForEach(static file => DiskCalls.RefreshLength(file.Path));
+
         // Register the spare files first, because the next steps may need their space.
         var spares = new SpareLogFiles(context, _directory);
         try
@@ -101,7 +104,6 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
                 }
             }
 
-            context.Owner?.NoteOpened(name);
             return new FileEventLog(context, files, writer, new FileSnapshots(context, name, _directory));
         }
         catch
@@ -148,9 +150,8 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             CheckTail(file, handle, scan);
             if (scan.Index.Count == 0 && context.Owner is { MustFence: true })
             {
-                // An older broker may still have the file open. Replace it, since the next would get the same name.
                 handle.Dispose();
-                return (FileLogWriter.Create(context, file), null);
+                return (ReplaceEmpty(file), null);
             }
 
             file.Count = scan.Index.Count;
@@ -160,6 +161,26 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         {
             handle.Dispose();
             throw;
+        }
+    }
+
+    /// <summary>Replaces a log file without entries by a new file of the same name.</summary>
+    /// <remarks>
+    /// An older broker may still have the empty file open. The log cannot leave it for another file, because that file
+    /// would get the same name.
+    /// </remarks>
+    private OpenLogFile ReplaceEmpty(LogFile file)
+    {
+        try
+        {
+            return FileLogWriter.Create(context, file);
+        }
+        catch (IOException error) when (SystemErrors.IsFull(error))
+        {
+            // The disk has no inode for a second file.
+            context.Owner?.Check();
+            SharedFiles.Delete(file.Path);
+            return FileLogWriter.Create(context, file, mustBeNew: true);
         }
     }
 

@@ -159,6 +159,11 @@ public sealed class FileStore : IStore, IResettableStore
             }
         }
 
+        if (_context.Owner is { MustFence: true } owner && logs.All(static opening => opening.IsCompletedSuccessfully))
+        {
+            await FenceUnusedLogsAsync(owner).ConfigureAwait(false);
+        }
+
         _context.OpenFiles.DropSealed();
         _lock?.Dispose();
     }
@@ -245,6 +250,30 @@ public sealed class FileStore : IStore, IResettableStore
             {
                 SharedFiles.Delete(file.FullName);
             }
+        }
+    }
+
+    /// <summary>Opens the logs that this broker has not used, since the start after a clean stop fences none.</summary>
+    private async Task FenceUnusedLogsAsync(DirectoryOwner owner)
+    {
+        try
+        {
+            owner.Check();
+            foreach (var directory in new DirectoryInfo(_context.Directory).GetDirectories())
+            {
+                // A mark distinguishes a log from a user's directory.
+                if (!_logs.ContainsKey(directory.Name)
+                    && File.Exists(Path.Combine(_context.Directory, StoreMarks.Prefix + directory.Name)))
+                {
+                    await new FileLogOpener(_context, directory.Name).Open().DisposeAsync().ConfigureAwait(false);
+                }
+            }
+
+            owner.MustFence = false;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException or StoreRefusedException)
+        {
+            // The next broker fences the logs.
         }
     }
 

@@ -23,7 +23,8 @@ type private PausingDisk() =
 
         if stepsLeft = 0 then
             paused.SetResult()
-            resumed.Task.Wait()
+            // A test that fails before it resumes the broker must still be able to close the store.
+            resumed.Task.Wait(TimeSpan.FromSeconds 60.0) |> ignore
 
     /// Runs work up to a step, counted from 1. Returns whether it has paused there, and a function that finishes it.
     member _.RunUntil(number: int, work: unit -> Task) =
@@ -68,8 +69,8 @@ type private PausingDisk() =
         base.Move(path, newPath, overwrite)
         step ()
 
-/// Disk that has no room for a new file until one is truncated: errno 28, ENOSPC.
-type private FullDisk() =
+/// Disk that has no room for a new file until one is truncated or the first log file is deleted: errno 28, ENOSPC.
+type private FullDisk(root: string) =
     inherit FileOwners.GrantingDisk(false, ignore)
 
     let mutable isFull = true
@@ -79,10 +80,17 @@ type private FullDisk() =
         base.Truncate(handle, length)
 
     override _.Move(path, newPath, overwrite) =
-        if isFull then
+        if isFull && File.Exists(LogFile(Path.Combine(root, logName), 1L).Path) then
             raise (IOException("No space left on device", 28))
 
         base.Move(path, newPath, overwrite)
+
+/// Disk whose renames fail: errno 5, EIO.
+type private BrokenDisk() =
+    inherit FileOwners.GrantingDisk(false, ignore)
+
+    override _.Move(_, _, _) =
+        raise (IOException("Input/output error", 5))
 
 let private openStore root (disk: Disk) =
     FileStore.OpenAsync(root, StoreOptions(FileRollBytes = 20_000L), disk, none)
@@ -196,32 +204,86 @@ let private whileCreatingCluster =
             return hasPaused
         })
 
-let private acrossFailedStart =
+let private acrossUnusedLog =
     atEachStep "while another stops without opening the log" (fun root step ->
         task {
             let disk = PausingDisk()
             use! first = openStore root disk
             let! log = openLog first
             do! appendRange log 1L 3L
+            do! StoreMarks(first.Marks, null).WriteEndAsync(logName, 1L, none)
             let! hasPaused, finish = disk.RunUntil(step, (fun () -> appendOwn 1 500 log))
             let! second = openStore root (PausingDisk())
             do! second.DisposeAsync()
+            Expect.isEmpty (File.ReadAllText(Path.Combine(root, "lock-holder"))) "the token after a clean stop"
             do! expectTakeover root 3L 2L finish
             let files = Directory.GetFiles(Path.Combine(root, logName), "*.log")
             Expect.hasLength files 2 "the takeover begins a file, and the clean restart does not"
             return hasPaused
         })
 
-let private onFullDisk =
-    withDirectory "a full disk does not prevent a takeover" (fun root ->
+let private acrossFailedStart =
+    atEachStep "while another fails to open the log" (fun root step ->
+        task {
+            let disk = PausingDisk()
+            use! first = openStore root disk
+            let! log = openLog first
+            do! appendRange log 1L 3L
+            let! hasPaused, finish = disk.RunUntil(step, (fun () -> appendOwn 1 500 log))
+            let! second = openStore root (BrokenDisk())
+            do! failsWith<StoreUnavailableException> "the second broker" (fun () -> openLog second)
+            do! second.DisposeAsync()
+            do! expectTakeover root 3L 2L finish
+            return hasPaused
+        })
+
+/// Mounts a directory by FUSE, with its own locks and cache, like another machine. Disposal unmounts it.
+let private mount (source: string) (target: string) =
+    if not (Environment.IsPrivilegedProcess && File.Exists "/dev/fuse") then
+        skiptest "run as root on a system with /dev/fuse"
+
+    Machine.need "bindfs"
+    Directory.CreateDirectory target |> ignore
+
+    Machine.expectSuccess [ "bindfs"; "-o"; "attr_timeout=600,entry_timeout=600"; source; target ]
+    |> ignore
+
+    {
+        new IDisposable with
+            member _.Dispose() =
+                Machine.expectSuccess [ "umount"; "--lazy"; target ] |> ignore
+    }
+
+let private withCachedLengths (cached: int64, last: int64) =
+    withDirectory $"FUSE has cached the lengths at {cached} of {last} entries" (fun root ->
+        task {
+            let source, mounted = Path.Combine(root, "source"), Path.Combine(root, "mounted")
+            use! earlier = openStore source (PausingDisk())
+            let! log = openLog earlier
+            do! appendRange log 1L cached
+            do! earlier.DisposeAsync()
+            use _ = mount source mounted
+            Machine.expectSuccess [ "du"; mounted ] |> ignore
+
+            let disk = PausingDisk()
+            use! first = openStore source disk
+            let! log = openLog first
+            do! appendRange log (cached + 1L) last
+            let! _, finish = disk.RunUntil(1, (fun () -> appendOwn 1 500 log))
+            do! expectTakeover mounted last 2L finish
+        })
+    |> Tier.all
+
+let private onFullDisk (entries: int64) =
+    withDirectory $"a full disk does not prevent a takeover of {entries} entries" (fun root ->
         task {
             use! first = openStore root (PausingDisk())
             let! log = openLog first
-            do! appendRange log 1L 3L
-            use! second = openStore root (FullDisk())
+            do! appendRange log 1L entries
+            use! second = openStore root (FullDisk root)
             let! log = openLog second
-            do! appendNext log 4L
-            do! expectEntries log 1L 4L
+            do! appendNext log (entries + 1L)
+            do! expectEntries log 1L (entries + 1L)
         })
 
 let tests =
@@ -234,6 +296,8 @@ let tests =
                     whileStarting entries write appendsFirst
 
         whileCreatingCluster
+        acrossUnusedLog
         acrossFailedStart
-        onFullDisk
+        yield! List.map withCachedLengths [ 0L, 6L; 3L, 6L; 3L, 200L ]
+        yield! List.map onFullDisk [ 0L; 3L ]
     ]
