@@ -139,8 +139,18 @@ public static class DiskCalls
     }
 
     /// <summary>Makes the kernel ask the file server for a file's length. On FUSE, opening the file does not.</summary>
-    public static unsafe void RefreshLength(string path)
+    /// <param name="path">The file.</param>
+    /// <param name="touches">
+    /// Whether to set the file's times first. Only a change passes through caches below the kernel, such as rclone's.
+    /// </param>
+    public static unsafe void RefreshLength(string path, bool touches)
     {
+        // Ignore the results: the caller reads the file next, which reports any error.
+        if (touches && !OperatingSystem.IsWindows())
+        {
+            _ = Libc.UTimes(path, 0);
+        }
+
         if (!OperatingSystem.IsLinux())
         {
             return;
@@ -149,7 +159,6 @@ public static class DiskCalls
         var found = stackalloc uint[64];
         try
         {
-            // Ignore the result: the caller reads the file next, which reports any error.
             _ = Libc.StatX(Libc.WorkingDirectory, path, AtForceSync, StatXSize, found);
         }
         catch (EntryPointNotFoundException)

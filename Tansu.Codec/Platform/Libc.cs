@@ -65,6 +65,9 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
     public static partial int StatX(int directory, string path, int flags, uint mask, uint* found);
 
+    [LibraryImport("libc", EntryPoint = "utimes", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int UTimes(string path, nint times);
+
     [LibraryImport("libc", EntryPoint = "fchown")]
     public static partial int FChown(SafeFileHandle handle, uint user, uint group);
 

@@ -76,12 +76,12 @@ internal sealed class DirectoryOwner : IDisposable
     {
         var path = PathIn(directory);
         var text = Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId} {Guid.NewGuid():N}\n"));
+        DiskCalls.RefreshLength(path, touches: !isLocal);
 
         // Write in place, so that a broker that has the file open sees the new text.
         var handle = PrivateFiles.Open(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, SharedFiles.WithAll);
         try
         {
-            DiskCalls.RefreshLength(path);
             var hadOwner = RandomAccess.GetLength(handle) > 0;
             RandomAccess.Write(handle, text, 0);
             RandomAccess.SetLength(handle, text.Length);

@@ -28,7 +28,10 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
         var files = List();
 
         // An outdated length would hide another system's entries, and recovery would then discard them.
-        files.ForEach(static file => DiskCalls.RefreshLength(file.Path));
+        foreach (var file in files)
+        {
+            DiskCalls.RefreshLength(file.Path, touches: file == files[^1] && context.Owner is { IsShared: true });
+        }
 
         // Register the spare files first, because the next steps may need their space.
         var spares = new SpareLogFiles(context, _directory);
@@ -147,6 +150,12 @@ internal sealed class FileLogOpener(FileStoreContext context, string name)
             context.Disk.SyncData(handle);
             DiskCalls.DropCache(handle);
             var scan = LogFileScan.Read(file.Path, handle, file.FirstNumber, withPayloads: true, _mark ?? 0);
+            if (context.Owner is { IsShared: true } && RandomAccess.GetLength(handle) != scan.Length)
+            {
+                // Some file systems correct a cached length only when the file is read.
+                scan = LogFileScan.Read(file.Path, handle, file.FirstNumber, withPayloads: true, _mark ?? 0);
+            }
+
             CheckTail(file, handle, scan);
             if (scan.Index.Count == 0 && context.Owner is { MustFence: true })
             {

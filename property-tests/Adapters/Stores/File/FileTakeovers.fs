@@ -254,15 +254,17 @@ let private mount (source: string) (target: string) =
                 Machine.expectSuccess [ "umount"; "--lazy"; target ] |> ignore
     }
 
-let private withCachedLengths (cached: int64, last: int64) =
-    withDirectory $"FUSE has cached the lengths at {cached} of {last} entries" (fun root ->
+let private withCachedLengths (layers: int, cached: int64, last: int64) =
+    withDirectory $"FUSE has cached the lengths at {cached} of {last} entries, in {layers} layers" (fun root ->
         task {
-            let source, mounted = Path.Combine(root, "source"), Path.Combine(root, "mounted")
+            let layer (number: int) = Path.Combine(root, string number)
+            let source, mounted = layer 0, layer layers
             use! earlier = openStore source (PausingDisk())
             let! log = openLog earlier
             do! appendRange log 1L cached
             do! earlier.DisposeAsync()
-            use _ = mount source mounted
+            use _ = mount source (layer 1)
+            use _ = mount (layer 1) (layer 2)
             Machine.expectSuccess [ "du"; mounted ] |> ignore
 
             let disk = PausingDisk()
@@ -298,6 +300,6 @@ let tests =
         whileCreatingCluster
         acrossUnusedLog
         acrossFailedStart
-        yield! List.map withCachedLengths [ 0L, 6L; 3L, 6L; 3L, 200L ]
+        yield! List.map withCachedLengths [ 1, 0L, 6L; 1, 3L, 200L; 2, 0L, 6L; 2, 3L, 6L ]
         yield! List.map onFullDisk [ 0L; 3L ]
     ]
