@@ -24,6 +24,7 @@ let private releases = [
     4, "de5340b5"
     4, "64aeb928"
     4, "69454bf7"
+    4, "b8c5ad52"
 ]
 
 /// Builds a released commit. Returns the command that runs it.
