@@ -90,7 +90,9 @@ module Remains =
         let remain (advice: string) = { RemainKind = "topic"; RemainPlace = topic.Name; RemainAdvice = advice }
         let indexes = Seq.init topic.PartitionCount id
         let report = LakeRules.reportOf state topic
-        let cleanup = LakeRules.cleanupOf state nowMs topic (Catalog.configsOf state topic)
+        // A broker that has just woken waits longest, so assume one.
+        let cleanup =
+            LakeRules.cleanupOf state nowMs 0L topic (Catalog.configsOf state topic)
 
         let waits index =
             let partition = partitionOf.Invoke(topic, index)

@@ -154,26 +154,34 @@ let writerOf (state: CatalogState) (liveNodeIds: int[]) (topic: Topic) =
     | [||] -> ValueNone
     | able -> ValueSome(Placement.leaderOfLog topic.Name able)
 
-/// The time for which a table has lacked some records, in milliseconds; 0 if no pass has seen that.
+/// The time for which a table has lacked some records while brokers ran, in milliseconds; 0 if no pass has seen that.
 let behindMs (state: CatalogState) (nowMs: int64) (topic: Topic) =
     match state.Lake.TableBacklogs.TryFind topic.Id.Value with
     | Some backlog -> max 0L (nowMs - backlog.BacklogSinceMs)
     | None -> 0L
 
-/// The rules for a topic's old records, from all its configurations. Records that its table lacks stay, until the table
-/// has been behind for `retention.ms` and `tansu.lake.wait.ms` together.
-let cleanupOf (state: CatalogState) (nowMs: int64) (topic: Topic) (configs: Map<string, string>) =
+/// The time for which retention and compaction wait for a table: `retention.ms` and `tansu.lake.wait.ms` together.
+let private waitMs (configs: Map<string, string>) =
+    let cleanup = Cleanup.ofConfigs configs
+    let keptMs = if cleanup.Deletes then max 0L cleanup.RetentionMs else 0L
+    keptMs + min (configOf configs).LakeWaitMs (Int64.MaxValue - keptMs)
+
+/// The time for which a broker that has started or resumed waits for a table in any case. The lake may still be
+/// starting, or a broker that has woken first may not have recorded the downtime.
+let wakeGraceMs (configs: Map<string, string>) = min 300_000L (waitMs configs / 4L)
+
+/// The rules for a topic's old records, from all its configurations. Records that its table lacks stay until its wait
+/// is over. `awakeMs` is the time for which the calling broker has run without downtime.
+let cleanupOf (state: CatalogState) (nowMs: int64) (awakeMs: int64) (topic: Topic) (configs: Map<string, string>) =
     let cleanup =
         if state.Level >= SegmentRolls.Level then
             { Cleanup.ofConfigs configs with SegmentsSinceMs = ValueSome topic.CreatedAtMs }
         else
             Cleanup.ofConfigs configs
 
-    let keptMs = if cleanup.Deletes then max 0L cleanup.RetentionMs else 0L
-
     if
         hasTable topic
-        && behindMs state nowMs topic - keptMs < (configOf configs).LakeWaitMs
+        && (behindMs state nowMs topic < waitMs configs || awakeMs < wakeGraceMs configs)
     then
         { cleanup with KeptFrom = ValueSome (reportOf state topic).TableOffsets }
     else
@@ -203,6 +211,30 @@ let requireLake (state: CatalogState) (before: Map<string, string>) (configs: Ma
 
 let private lacks (report: TableReport) (backlog: TableBacklog) =
     nextOffset report backlog.BacklogPartition < backlog.BacklogEnd
+
+/// Whether two backlogs are of the same records, whatever their starts.
+let isSameBacklog (one: TableBacklog) (other: TableBacklog) =
+    one.BacklogPartition = other.BacklogPartition
+    && one.BacklogEnd = other.BacklogEnd
+
+/// Whether the records of a table's backlog have been deleted. A table without a commit has missed records only then,
+/// since other deleted offsets may be older than the table.
+let hasLostBacklog (state: CatalogState) (topic: Topic) (partitionOf: Func<int, Partition>) =
+    state.Lake.TableBacklogs.TryFind topic.Id.Value
+    |> Option.exists (fun backlog ->
+        partitionOf.Invoke(backlog.BacklogPartition).LogStartOffset
+        >= backlog.BacklogEnd)
+
+let private redate (state: CatalogState) (isAllowed: int64 -> int64 -> bool) (backlogs: (TopicId * TableBacklog)[]) = [
+    for topicId, backlog in Array.distinctBy fst backlogs do
+        match state.Lake.TableBacklogs.TryFind topicId.Value with
+        | Some known when
+            isSameBacklog known backlog
+            && isAllowed backlog.BacklogSinceMs known.BacklogSinceMs
+            ->
+            BacklogNoted(topicId, backlog)
+        | _ -> ()
+]
 
 let private tableOf (state: CatalogState) (topicId: TopicId) =
     match state.TopicsById.TryGetValue topicId with
@@ -235,6 +267,9 @@ let decide (state: CatalogState) (command: LakeCommand) = [|
                 ->
                 BacklogNoted(topicId, backlog)
             | _ -> ()
+    // An equal time has an event too, for `TableClock.stop`.
+    | PostponeBacklogs backlogs -> yield! redate state (>=) backlogs
+    | BackdateBacklogs backlogs -> yield! redate state (<) backlogs
 |]
 
 /// Applies one event.

@@ -34,7 +34,7 @@ type TableBacklog = {
     BacklogPartition: int
     /// The offset after the records.
     BacklogEnd: int64
-    /// The time of the pass, in milliseconds since 1970.
+    /// The time of the pass plus the downtime since, in milliseconds since 1970.
     BacklogSinceMs: int64
 }
 
@@ -69,6 +69,10 @@ type LakeCommand =
     | ReportTable of topicId: TopicId * format: string * report: TableReport
     /// Note the records that tables lack, unless older ones are noted.
     | NoteBacklogs of backlogs: (TopicId * TableBacklog)[]
+    /// Move the starts of noted backlogs to these times, unless they are later already.
+    | PostponeBacklogs of postponed: (TopicId * TableBacklog)[]
+    /// Move the starts of noted backlogs back to these times.
+    | BackdateBacklogs of backdated: (TopicId * TableBacklog)[]
 
 /// Events about lakes and tables.
 type LakeEvent =

@@ -422,7 +422,7 @@ public sealed class Cluster : IAsyncDisposable
             async () => show(await TablePreview.ReadAsync(Catalog, _shards, Schemas, topic, config, token)), token);
 
     /// <summary>Looks at the table of a topic, without a request.</summary>
-    public TableHealth TableOf(Topic topic, long nowMs) => TableHealth.Of(Catalog, _shards, Nodes, topic, nowMs);
+    public TableHealth TableOf(Topic topic, long nowMs) => TableHealth.Of(_catalog, _shards, Nodes, topic, nowMs);
 
     /// <summary>
     /// Submits a command to the catalog, as <see cref="Replica{TState,TCommand,TEvent,TReply}.SubmitAsync"/> does.
@@ -682,7 +682,7 @@ public sealed class Cluster : IAsyncDisposable
             _runner.Start(Stage.Coordination, shard.Groups.Job);
         });
         _runner.Start(Stage.Housekeeping, _housekeeper.Job, _urgent.Job, _archiving.Job, DataStore?.Job, _tables?.Job);
-        _runner.Start(Stage.Coordination, Transactions.Job, _parent?.Job);
+        _runner.Start(Stage.Coordination, Transactions.Job, _parent?.Job, _catalog.Backlogs.Job);
         _runner.Start(Stage.Lease, _nodeLease?.Job);
         cuts.OnCut = () => _nodeLease?.Job.Wake();
         Standby?.Start(_runner);
@@ -743,12 +743,14 @@ public sealed class Cluster : IAsyncDisposable
     private async Task StopCatalogAsync(TimeSpan grace)
     {
         await _runner.StopAsync(Stage.Lease);
+        var noting = grace > TimeSpan.Zero && !IsReadOnly ? _catalog.Backlogs.StopAsync(grace / 2) : Task.CompletedTask;
         if (_nodeLease is not null && grace > TimeSpan.Zero)
         {
             // Half of the time is for leaving, the other half for running commands.
             await _nodeLease.LeaveAsync(grace / 2, evenIfAlone: false);
         }
 
+        await noting;
         await _catalog.Replica.StopAsync(grace / 2);
     }
 }

@@ -181,6 +181,7 @@ internal static class ClusterOpener
         shards.ForEach(shard => registry.ShardCount = shard.Index + 1);
         var ids = new ProducerIdSource(
             opened, options.ProducerIdBlockSize, options.ProducerIdExpirationMs, options.TimeProvider);
+        var backlogs = new BacklogClock(opened, shards, options);
         Node self;
         if (options.IsReadOnly)
         {
@@ -198,7 +199,13 @@ internal static class ClusterOpener
                     .Append((opened.WriterId, opened.Current.TimeMs)));
             registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
             var isWaking = store.Limits.NeedsVerification && options.BeforeRollback is null && WasShutDown(opened);
+
+            // The last entries of a copy may be those of the tool, so its tables get their whole wait again.
+            var downSinceMs = isNewCopy ? 0 : backlogs.LastEntryMs;
             var registering = RegisterFirstAsync(opened, registry, options, store.Description);
+
+            // Share the registration's entry, whose time hides the downtime from later brokers.
+            var skipping = backlogs.StartAsync(downSinceMs, options.StartTimeout);
             if (isWaking)
             {
                 // Sharing the registration's entry saves the first idempotent producer a round trip.
@@ -206,6 +213,7 @@ internal static class ClusterOpener
             }
 
             self = await registering.WaitAsync(cancellationToken);
+            await skipping.WaitAsync(cancellationToken);
             registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
             await (data is null ? Task.CompletedTask
                 : DataStoreAttachment.AttachAsync(data, opened, self, options));
@@ -217,7 +225,7 @@ internal static class ClusterOpener
             await ReadAddedAsync(shards, options.StoreTimeout).WaitAsync(cancellationToken);
         }
 
-        var catalogLog = new CatalogLog(opened, guard, shards, options.StoreTimeline);
+        var catalogLog = new CatalogLog(opened, guard, shards, options.StoreTimeline) { Backlogs = backlogs };
         shardOpener.CatalogLog = catalogLog;
         RollbackRecovery? recovery = null;
         if (!options.IsReadOnly)

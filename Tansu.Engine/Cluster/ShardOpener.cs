@@ -263,6 +263,10 @@ internal sealed class ShardOpener(
     private FSharpValueOption<Cleanup> CleanupOf(TopicId topicId) =>
         store.Limits.Forgets ? KeepsNothing
         : catalog() is { } known && known.TopicsById.TryGetValue(topicId, out var topic) ? LakeRules.cleanupOf(
-            known, options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), topic, Catalog.configsOf(known, topic))
+            known,
+            options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(),
+            CatalogLog?.Backlogs.AwakeMs ?? 0,
+            topic,
+            Catalog.configsOf(known, topic))
         : FSharpValueOption<Cleanup>.ValueNone;
 }

@@ -36,7 +36,7 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
     private int _first;
 
     /// <summary>The offsets that the last commit has passed over because they were deleted.</summary>
-    public long MissedOffsets { get; private set; }
+    public long DeletedOffsets { get; private set; }
 
     /// <summary>Makes one commit, unless the table lacks nothing. After an exception, open the table again.</summary>
     /// <param name="table">The table.</param>
@@ -65,9 +65,7 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
 
         var moved = next.Index().Where(one => one.Item != before.GetValueOrDefault(one.Index)).ToDictionary();
         var isStored = moved.Count == 0 || await writer.CommitAsync(moved, token);
-
-        // Records that were gone before the table began are not missed.
-        MissedOffsets = isStored && before.Count > 0 ? records.DeletedOffsets : 0;
+        DeletedOffsets = isStored ? records.DeletedOffsets : 0;
         return !isStored ? FeedOutcome.Lost
             : ends.Index().Any(end => table.NextOffsets.GetValueOrDefault(end.Index) < end.Item) ? FeedOutcome.Partial
             : FeedOutcome.Complete;

@@ -11,13 +11,20 @@ namespace Tansu.Engine.Lake;
 /// <param name="WriterId">The node that writes the table; null if no live node has its lake.</param>
 /// <param name="Lag">The offsets of committed records that the table lacks.</param>
 /// <param name="ExpiredLag">Of these, the offsets that are due for retention.</param>
-/// <param name="BehindMs">The time for which the table has lacked some records, as far as passes have seen.</param>
+/// <param name="BehindMs">The time for which the table has lacked some records while brokers ran.</param>
 /// <param name="IsOverdue">Whether retention and compaction no longer wait for the table.</param>
 public sealed record TableHealth(
     Topic Topic, TableConfig Config, TableReport Report, int? WriterId, long Lag, long ExpiredLag, long BehindMs, bool IsOverdue)
 {
+    /// <summary>The table's hindrance and its missed records, with their remedies; null if it has neither.</summary>
+    public string? Problem => Report.TableMissed == 0
+        ? Hindrance
+        : ($"{Hindrance} The table has missed up to {Report.TableMissed} record(s), which retention or delete-records "
+            + "removed before it had them. Produce them again if you need them. To clear this problem, wait for a lag "
+            + "of 0, set tansu.lake=none, and then set the format again.").TrimStart();
+
     /// <summary>The reason why the table is not written, or is behind; null if nothing hinders it.</summary>
-    public string? Problem => (WriterId, Report) switch
+    public string? Hindrance => (WriterId, Report) switch
     {
         (null, { TableLake: "" }) => "No live broker has a lake configured. Start one with --lake-url.",
         (null, _) =>
@@ -31,10 +38,11 @@ public sealed record TableHealth(
     public static IEnumerable<Topic> TopicsOf(CatalogState catalog) => catalog.TopicsById.Values.Where(LakeRules.hasTable);
 
     /// <summary>Looks at the table of a topic, without a request.</summary>
-    internal static TableHealth Of(CatalogState catalog, ShardSet shards, LiveNodes nodes, Topic topic, long nowMs)
+    internal static TableHealth Of(CatalogLog log, ShardSet shards, LiveNodes nodes, Topic topic, long nowMs)
     {
+        var catalog = log.State;
         var (configs, report) = (Catalog.configsOf(catalog, topic), LakeRules.reportOf(catalog, topic));
-        var cleanup = LakeRules.cleanupOf(catalog, nowMs, topic, configs);
+        var cleanup = LakeRules.cleanupOf(catalog, nowMs, log.Backlogs.AwakeMs, topic, configs);
         var (lag, expired) = (0L, 0L);
         for (var index = 0; index < topic.PartitionCount; index++)
         {
@@ -61,19 +69,19 @@ public sealed record TableHealth(
     internal static Task NoteBacklogsAsync(
         CatalogLog catalog, ShardSet shards, ClusterNodes nodes, CommonOptions options)
     {
-        var nowMs = options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+        var nowMs = catalog.Backlogs.NowMs;
         var backlogs = new List<Tuple<TopicId, TableBacklog>>();
         foreach (var topic in TopicsOf(catalog.State))
         {
             var live = nodes.Live;
-            var health = Of(catalog.State, shards, live, topic, nowMs);
+            var health = Of(catalog, shards, live, topic, nowMs);
             var behind =
                 from index in Enumerable.Range(0, topic.PartitionCount)
                 let shard = shards.Of(topic, index)
-                let end = PartitionModule.lastStableOffset(shard.Partition(new TopicPartition(topic.Id, index)))
-                where end > LakeRules.nextOffset(health.Report, index)
+                let partition = shard.Partition(new TopicPartition(topic.Id, index))
+                where LakeRules.lag(health.Report, index, partition) > 0
                     && live.HousekeeperOf(shard.Index).Id == nodes.Self.Id
-                select new TableBacklog(index, end, nowMs);
+                select new TableBacklog(index, PartitionModule.lastStableOffset(partition), nowMs);
             if (behind.FirstOrDefault() is { } backlog)
             {
                 backlogs.Add(Tuple.Create(topic.Id, backlog));
@@ -87,14 +95,14 @@ public sealed record TableHealth(
     private void Warn(Action<string>? onNotice)
     {
         // Records wait for one commit interval in any case.
-        if (BehindMs > 2 * Config.LakeCommitMs && (IsOverdue || ExpiredLag > 0 || Problem is not null))
+        if (BehindMs > 2 * Config.LakeCommitMs && (IsOverdue || ExpiredLag > 0 || Hindrance is not null))
         {
             var effect = IsOverdue
                 ? "retention and compaction no longer wait for it (tansu.lake.wait.ms)"
                 : $"retention keeps {ExpiredLag} expired offsets for it";
             onNotice?.Invoke(
                 $"the table of topic {Topic.Name} has been lagging for {BehindMs / 1000} s, and {effect}. "
-                + $"{Problem ?? "See `tansu lake status`."}");
+                + $"{Hindrance ?? "See `tansu lake status`."}");
         }
     }
 }

@@ -243,11 +243,14 @@ internal sealed class TableJob
             var schemas = await ValueSchemas.ReadAsync(_schemas, _topic, origins, config, _catalog.State.Level)
                 .WaitAsync(cancellationToken);
             await ClaimAsync(table, cancellationToken);
+
+            // Records that were gone before the table began are not missed.
+            var canMiss = table.NextOffsets.Count > 0 || LakeRules.hasLostBacklog(_catalog.State, _topic, StateOf);
             outcome = await _threads.RunAsync(
                 () => _feed.CommitAsync(table, ends, schemas, cancellationToken, laterEnds));
             Memory.Release();
             _schedule = TableScheduleModule.fed(begunMs, outcome == FeedOutcome.Complete, _schedule);
-            _missedOffsets += _feed.MissedOffsets;
+            _missedOffsets += canMiss ? _feed.DeletedOffsets : 0;
 
             // Report before the upkeep too, which may take long or fail. A lasting failure stays in the report.
             await (outcome == FeedOutcome.Lost ? Task.CompletedTask : ReportAsync(table, config, keepsProblem: true))

@@ -19,6 +19,9 @@ internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardS
 
     public CatalogReplica Replica => replica;
 
+    /// <summary>Keeps downtime out of retention's wait for tables.</summary>
+    public required BacklogClock Backlogs { get; init; }
+
     /// <summary>Marks the log; null for a store without marks.</summary>
     public LogGuard? Guard => guard;
 

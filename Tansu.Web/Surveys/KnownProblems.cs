@@ -4,6 +4,7 @@ using Tansu.Broker.Network;
 using Tansu.Broker.Settings;
 using Tansu.Client.Operations;
 using Tansu.CommandLine;
+using Tansu.Domain;
 using Tansu.Engine;
 using Tansu.Engine.Health;
 using Tansu.Engine.Lake;
@@ -158,11 +159,21 @@ internal static class KnownProblems
             OfTables,
             "Run `tansu lake status` to see the cause.",
             () => TableHealth.TopicsOf(cluster.Catalog)
-                .Count(topic => cluster.TableOf(topic, clock.NowMs()).Problem is not null) switch
+                .Count(topic => cluster.TableOf(topic, clock.NowMs()).Hindrance is not null) switch
             {
                 0 => null,
                 1 => "1 table is failing, lagging or incomplete.",
                 var count => $"{count} tables are failing, lagging or incomplete.",
+            });
+        problems.Add(
+            OfTables,
+            "Run `tansu lake status` to see which, and how to clear this problem.",
+            () => TableHealth.TopicsOf(cluster.Catalog)
+                .Count(topic => LakeRules.reportOf(cluster.Catalog, topic).TableMissed > 0) switch
+            {
+                0 => null,
+                1 => "1 table has missed records, which were deleted before it had them.",
+                var count => $"{count} tables have missed records, which were deleted before they had them.",
             });
     }
 

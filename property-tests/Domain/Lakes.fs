@@ -56,7 +56,7 @@ let private reason state command =
     | _ -> failtest "expected a refusal"
 
 let private cleanupAt nowMs (state: CatalogState) =
-    LakeRules.cleanupOf state nowMs (topicOf state) (topicOf state).Configs
+    LakeRules.cleanupOf state nowMs nowMs (topicOf state) (topicOf state).Configs
 
 /// A shard whose partition 0 has three chunks of two old records.
 let private records = {
@@ -79,8 +79,89 @@ let private deletedAt nowMs state =
     CompactionPlan.expired (fun _ -> ValueSome(cleanupAt nowMs state)) nowMs records
     |> Array.sumBy _.BeforeOffset
 
+let private minute, day = 60_000L, 86_400_000L
+
+/// A table with the default wait of 14 days, which has lacked records since time 0.
+let private lagging = withTable [] |> after (backlog 4L 0L)
+
+let private behindAt nowMs state =
+    LakeRules.behindMs state nowMs (topicOf state)
+
+/// The state after a broker, which knew `known` when it last ran, has woken.
+let private woken known lastRanMs nowMs state =
+    after (AlterLake(TableClock.skipDowntime nowMs state (TableClock.start lastRanMs known))) state
+
+let private waits nowMs clock state =
+    let topic = topicOf state
+    (LakeRules.cleanupOf state nowMs (TableClock.awakeMs nowMs clock) topic topic.Configs).KeptFrom.IsSome
+
+/// The clock of a broker that has run between two times.
+let private ran sinceMs untilMs state = { TableClock.start sinceMs state with LastTickMs = untilMs }
+
+let private downtime =
+    testList "downtime" [
+        testCase "the wait adds up the times in which a broker ran"
+        <| fun () ->
+            let state =
+                (lagging, [ 0L .. 27L ])
+                ||> List.fold (fun state n -> woken state (n * 20L * day + day / 2L) ((n + 1L) * 20L * day) state)
+
+            Expect.equal (behindAt (560L * day) state) (14L * day) "28 half days"
+
+        testCase "brokers that wake together subtract their downtime once"
+        <| fun () ->
+            let wake = woken lagging (3L * day) (4L * day)
+            Expect.equal (behindAt (4L * day) (lagging |> wake |> wake)) (3L * day) "the same downtime"
+            let late = lagging |> wake |> woken lagging (4L * day - minute) (4L * day)
+            Expect.equal (behindAt (4L * day) late) (3L * day) "a shorter one"
+
+        testCase "a backlog that a peer noted during the suspension is postponed too, but not into the future"
+        <| fun () ->
+            let state = withTable [] |> after (backlog 4L day)
+            let awake = woken (withTable []) 0L (20L * day) state
+            Expect.equal (behindAt (21L * day) awake) day "behind"
+
+        testCase "a postponement does not apply to a later backlog"
+        <| fun () ->
+            let command = TableClock.skipDowntime day lagging (TableClock.start 0L lagging)
+            let later = lagging |> after (report "s3://one" [| 4L |]) |> after (backlog 6L 1L)
+            Expect.isEmpty (decide later (AlterLake command)).Events "events"
+
+        testCase "a broker waits until it has recorded its downtime, and for five minutes after waking"
+        <| fun () ->
+            let nowMs = 15L * day
+            Expect.isTrue (waits nowMs (ran 0L day lagging) lagging) "before its first tick"
+            Expect.isTrue (waits nowMs (ran (nowMs - 4L * minute) nowMs lagging) lagging) "just woken"
+            Expect.isFalse (waits nowMs (ran (nowMs - 5L * minute) nowMs lagging) lagging) "settled"
+
+        testCase "a broker that ran meanwhile undoes a postponement, unless it has just woken itself"
+        <| fun () ->
+            let nowMs = 3L * day
+            let postponed = woken lagging 0L nowMs lagging
+
+            for sinceMs, expected in [ 0L, nowMs; nowMs - minute, 0L ] do
+                let struct (command, _) =
+                    TableClock.tick nowMs postponed (ran sinceMs nowMs lagging)
+
+                Expect.equal (behindAt nowMs (after (AlterLake command) postponed)) expected $"awake since {sinceMs}"
+
+        testCase "only a stop in a silent cluster with a backlog writes"
+        <| fun () ->
+            let events state command =
+                (decide state (AlterLake command)).Events.Length
+
+            let clock = ran 0L day lagging
+            let struct (ticking, _) = TableClock.tick (day + 1000L) lagging clock
+            Expect.equal (events lagging ticking) 0 "a tick"
+            Expect.equal (events lagging (TableClock.stop day 0L lagging clock)) 1 "a stop"
+            Expect.equal (events lagging (TableClock.stop day day lagging clock)) 0 "after an entry"
+            Expect.equal (events withLake (TableClock.stop day 0L withLake clock)) 0 "without a backlog"
+    ]
+
 let tests =
     testList "tables" [
+        downtime
+
         testCase "a setting that cannot work says what to do"
         <| fun () ->
             let iceberg = create [ "tansu.lake", "iceberg" ]

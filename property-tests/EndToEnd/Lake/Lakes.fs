@@ -160,6 +160,55 @@ let private exactlyOnce =
         until "the dead letter" (fun () -> not (letters ()).IsEmpty)
         Expect.stringContains (string (List.exactlyOne (letters ())).["reason"]) "schema 99" "the reason"
 
+let private expectMissed (broker: FlaggedBroker) =
+    let bootstrap = broker.Process.Bootstrap
+    statusWhen bootstrap "t" (says "has missed up to 1 record") |> ignore
+    Expect.stringContains (snd (broker.Page "/api/overview")) "\"tablesWithProblem\":1" "the console"
+    let cluster = (Running.succeedJson bootstrap [ "cluster" ]).Result
+    Expect.stringContains (string cluster) "1 table has missed records" "tansu cluster"
+
+/// Runs a test with a function that starts a broker, with or without the lake. The topic `t` has a table, for which
+/// retention waits this long. The table lacks the only record, and no broker runs.
+let private withBacklog (waitMs: int) (test: (bool -> FlaggedBroker) -> unit) =
+    use scratch = new Scratch()
+
+    let start hasLake =
+        let lake =
+            if hasLake then
+                $" --lake-url file://{scratch.Path}/lake"
+            else
+                ""
+
+        new FlaggedBroker(words $"--storage-engine {scratch.Store} --compaction-interval 100{lake}")
+
+    using (start true) (fun broker ->
+        tool
+            broker.Process.Bootstrap
+            $"topic create t --config tansu.lake=delta --config retention.ms=1 --config tansu.lake.wait.ms={waitMs}")
+
+    using (start false) (fun broker ->
+        broker.Connect().Produce 1
+
+        until "the backlog" (fun () -> (snd (broker.Page "/metrics")).Contains "behind_seconds{topic=\"t\"} 1"))
+
+    test start
+
+let private downtime =
+    testCase "a table loses nothing in a stop that is longer than its wait, even if its lake comes late"
+    <| fun () ->
+        withBacklog 20_000 (fun start ->
+            Thread.Sleep 21_000
+            using (start false) (fun _ -> Thread.Sleep 7000)
+            use broker = start true
+            statusWhen broker.Process.Bootstrap "t" (is "rows" 1L) |> ignore)
+
+let private neverWritten =
+    testCase "a table that misses records before its first commit has a problem"
+    <| fun () ->
+        withBacklog 4000 (fun start ->
+            using (start false) (fun broker -> statusWhen broker.Process.Bootstrap "t" (is "lag" 0L) |> ignore)
+            using (start true) expectMissed)
+
 let private retention =
     testCase "retention waits for a table without a lake, up to the limit, and old records are filled in"
     <| fun () ->
@@ -206,6 +255,11 @@ let private retention =
 
         during lake (fun broker bootstrap ->
             statusWhen bootstrap "t" (is "missedOffsets" 1L) |> ignore
+            expectMissed broker
+            tool bootstrap "config set --topic t tansu.lake=none"
+            tool bootstrap "config set --topic t tansu.lake=delta"
+            statusWhen bootstrap "t" (is "rows" 2L) |> ignore
+            tool bootstrap "lake status --check"
 
             // A new topic of the same name goes on in the same table.
             tool bootstrap "topic delete t"
@@ -467,6 +521,8 @@ let tests =
     testList "tables" [
         exactlyOnce
         retention
+        downtime
+        neverWritten
         bucket
         behind
         moved

@@ -149,11 +149,8 @@ let private cases = [
     ofRecords
         "tansu.lake.wait.ms"
         (fun pair ->
-            aged ([ "tansu.lake", "delta"; "tansu.lake.wait.ms", "1000" ] @ expiring) [ 1; 2 ] pair
-            let backlog = { BacklogPartition = 0; BacklogEnd = 2L; BacklogSinceMs = pair.Clock.NowMs - 2L * minute }
-
-            pair.Sleeper.Submit(AlterLake(NoteBacklogs [| (pair.Sleeper.Topic "t").Id, backlog |]))
-            |> ignore)
+            let bySize = [ "retention.ms", "-1"; "retention.bytes", "1" ]
+            aged ([ "tansu.lake", "delta"; "tansu.lake.wait.ms", "0" ] @ bySize) [ 1; 2; 3 ] pair)
         (setting "tansu.lake.wait.ms" (string day))
 
     {
