@@ -18,6 +18,7 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
 
     private const string Cluster = Prefix + "cluster";
     private const string Source = Prefix + "source.";
+    private const string Served = Prefix + "copy.served";
     private const int MaxClusterBytes = 1024 * 1024;
 
     /// <summary>The names of the marks of these logs and of the cluster object.</summary>
@@ -74,6 +75,24 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
         BinaryPrimitives.WriteInt64LittleEndian(content.AsSpan(sizeof(long)), timeMs);
         return WriteAsync(Source + logName, content, cancellationToken);
     }
+
+    /// <summary>Reads the time for which a new copy has been in service; null if the cluster is no new copy.</summary>
+    public async Task<TimeSpan?> ReadServedAsync(CancellationToken cancellationToken) =>
+        await ReadAsync(Served, sizeof(long), cancellationToken) is { } content
+            ? TimeSpan.FromMilliseconds(BinaryPrimitives.ReadInt64LittleEndian(content))
+            : null;
+
+    /// <summary>Notes the time for which a new copy has been in service. Versions before 0.8.0 ignore it.</summary>
+    public Task WriteServedAsync(TimeSpan served, CancellationToken cancellationToken)
+    {
+        var content = new byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64LittleEndian(content, (long)served.TotalMilliseconds);
+        return WriteAsync(Served, content, cancellationToken);
+    }
+
+    /// <summary>Notes that a copy is no longer new.</summary>
+    public ValueTask DeleteServedAsync(CancellationToken cancellationToken) =>
+        objects.DeleteAsync([Served], cancellationToken);
 
     /// <summary>Deletes the mark of a log, so that the store creates the log anew if it is missing.</summary>
     public ValueTask DeleteEndAsync(string logName, CancellationToken cancellationToken) =>

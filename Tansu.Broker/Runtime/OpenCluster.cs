@@ -91,6 +91,7 @@ internal sealed class OpenCluster(string url, IStore store, BrokerCore core, Tas
                     Stores = pair,
                     IsReadOnly = kept.IsReadOnly,
                     ReadPlace = kept.IsReadOnly && store.Limits.IsShared ? PlaceOf(url, null) : null,
+                    FollowsCalendar = ports.FollowsCalendar && !kept.IsReadOnly,
                     OpenParent = ports.OpenStore,
                     StoreTimeline = store.Timeline,
                     BeforeRollback = before,

@@ -70,6 +70,7 @@ let missing (state: ShardState) (command: ShardCommand) : ArchiveKey[] =
     | DeleteRecords _
     | RemoveTopics _
     | ForgetExpired
+    | ForgetIdle _
     | CollectObjects _
     | ClaimCompaction _
     | ReplaceChunks _

@@ -186,9 +186,11 @@ module ArchivePlan =
         | _ -> settings.ProducerIdExpirationMs
 
     /// The runs of one kind without the expired ones. Only the oldest go, so no overridden row comes back.
-    let unexpired (settings: ShardSettings) (nowMs: int64) (runs: ArchiveRun[]) =
+    let unexpired (settings: ShardSettings) (grace: ClientGrace) (nowMs: int64) (runs: ArchiveRun[]) =
         runs
-        |> Array.skipWhile (fun run -> nowMs - run.NewestMs >= expirationMs settings run.Kind)
+        |> Array.skipWhile (fun run ->
+            nowMs - run.NewestMs >= expirationMs settings run.Kind
+            && not (ClientGrace.sparesRun grace run))
 
     /// The newest runs of one kind, if they should become one. Each merge at least triples the oldest of them, and a
     /// run stops growing after a quarter of the expiration.

@@ -235,7 +235,7 @@ module GroupOffsets =
     /// Finds expired offsets (`offsets.retention.minutes`). Their time begins when the last member leaves, or with the
     /// commit in a group that never had members. A group without any offsets left is deleted, unless it has pending
     /// offsets of a transaction.
-    let private expiredOffsets (settings: GroupSettings) (nowMs: int64) hasProducers (group: Group) : GroupEvent[] =
+    let private expiredOffsets isSpared settings (nowMs: int64) hasProducers (group: Group) : GroupEvent[] =
         if not group.Members.IsEmpty || Group.hasPendingOffsets group then
             [||]
         else
@@ -247,6 +247,14 @@ module GroupOffsets =
                         max group.EmptySinceMs offset.CommitTimeMs
 
                 isOver settings nowMs since offset
+                && not (
+                    isSpared (
+                        if offset.RetentionSeconds > 0 then
+                            offset.CommitTimeMs
+                        else
+                            since
+                    )
+                )
 
             let gone = [|
                 for KeyValue(partition, offset) in group.Offsets do
@@ -266,8 +274,8 @@ module GroupOffsets =
                 [||]
 
     /// Finds expired offsets, and transactional producers that have been idle for as long as partitions remember a
-    /// producer.
-    let expired (settings: GroupSettings) (producerExpirationMs: int64) (nowMs: int64) (group: Group) : GroupEvent[] =
+    /// producer. An offset stays if `isSpared` holds for the start of its retention.
+    let expiredExcept (isSpared: int64 -> bool) settings (producerExpirationMs: int64) (nowMs: int64) (group: Group) =
         let forgotten = [|
             for KeyValue(producerId, transaction) in group.Transactions do
                 if
@@ -283,5 +291,9 @@ module GroupOffsets =
             if forgotten.Length > 0 then
                 GroupProducersForgotten forgotten
 
-            yield! expiredOffsets settings nowMs hasProducers group
+            yield! expiredOffsets isSpared settings nowMs hasProducers group
         |]
+
+    /// Like `expiredExcept`, without an exception.
+    let expired settings producerExpirationMs nowMs group =
+        expiredExcept (fun _ -> false) settings producerExpirationMs nowMs group

@@ -130,6 +130,45 @@ module SegmentRolls =
         else
             segment
 
+    /// Replays all merged records at once, without their batches, if even the newest is older than a segment's time.
+    /// Wherever segments began among them, the last one has then rolled.
+    let skipRolled
+        (cleanup: Cleanup)
+        (createdAtMs: int64)
+        (nowMs: int64)
+        (partition: Partition)
+        (segment: ActiveSegment)
+        =
+        let rest =
+            Seq.append
+                (partition.Pages |> Seq.map (fun page -> page.LastOffset, page.MaxTimestampMs))
+                (partition.Chunks
+                 |> Seq.takeWhile (fun chunk -> not chunk.Source.IsInlineEntry)
+                 |> Seq.map (fun chunk -> chunk.LastOffset, chunk.MaxTimestampMs))
+            |> Seq.filter (fun (lastOffset, _) -> lastOffset >= segment.NextOffset)
+
+        let closed = rollIfDue createdAtMs nowMs segment
+
+        let isOld (_, timestampMs) =
+            timestampMs >= 0L && nowMs - max createdAtMs timestampMs > segment.RollMs
+
+        // A chunk has only its newest timestamp, so the first record may have passed a limit that the chunk has not.
+        let hasKnownLag firstMs =
+            cleanup.MaxCompactionLagMs = Int64.MaxValue
+            || firstMs < nowMs - cleanup.MaxCompactionLagMs
+
+        match Seq.tryHead rest with
+        | Some(_, firstMs) when closed.Bytes = 0L && hasKnownLag firstMs && Seq.forall isOld rest ->
+            let endOffset = fst (Seq.last rest) + 1L
+
+            {
+                closed with
+                    BaseOffset = endOffset
+                    NextOffset = endOffset
+                    OldestRolledMs = min closed.OldestRolledMs firstMs
+            }
+        | _ -> segment
+
     /// The work for compaction by key that is due before the active segment; null stands for no such segment.
     let cleaning (cleanup: Cleanup) (nowMs: int64) key (partition: Partition) (segment: ActiveSegment | null) =
         match segment with

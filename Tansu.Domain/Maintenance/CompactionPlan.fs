@@ -141,6 +141,12 @@ module Cleanup =
             KeptFrom = ValueNone
         }
 
+    /// The same rules for a time in which no record may be deleted or compacted.
+    let keepingAll (cleanup: Cleanup) = { cleanup with KeptFrom = ValueSome [||] }
+
+    /// The same rules without retention.
+    let withoutRetention (cleanup: Cleanup) = { cleanup with Deletes = false }
+
     /// Lowers an offset before which a partition may lose records to the first offset that must stay.
     let limit (cleanup: Cleanup voption) (key: TopicPartition) (offset: int64) =
         match cleanup |> ValueOption.bind _.KeptFrom with

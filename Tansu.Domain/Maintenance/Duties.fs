@@ -2,6 +2,52 @@ namespace Tansu.Domain
 
 open System
 
+/// The steps of a maintenance run. Each is due once in every run, and finds its work in the state.
+[<RequireQualifiedAccess>]
+type Duty =
+    /// Finishes upgrades, restores and topic deletions after a crash, and notes the backlogs of tables.
+    | FinishChanges
+    /// Forgets idle producers, transactional ids and committed offsets.
+    | ExpireClients
+    /// Moves idle clients to the archive.
+    | ArchiveClients
+    /// Deletes whole chunks and pages that have expired.
+    | Retention
+    /// Moves chunks into segments and pages.
+    | Merging
+    /// Deletes expired records that share their chunk with newer ones.
+    | RetentionInChunks
+    /// Compacts by key, and then erases deleted records if that is due.
+    | Compaction
+    /// Erases what needs no compaction by key, since a broker that has just woken may not stay to finish that.
+    | EarlyErasure
+    /// Deletes unreferenced objects, and trims the log.
+    | GarbageCollection
+    /// Moves objects from the log store to the data store.
+    | MoveObjects
+    /// Saves and trims the checkpoints of the recovery window.
+    | KeepHistory
+
+/// The most that a duty may destroy.
+[<RequireQualifiedAccess>]
+type Destroys =
+    | Nothing
+    /// Objects and entries that no client can read any more.
+    | Garbage
+    /// Records and offsets.
+    | LiveData
+
+/// The facts about a broker's time that hold duties back.
+[<Struct; RequireQualifiedAccess>]
+type DutyGuard = {
+    /// Whether the wall clock has just jumped ahead of the store's.
+    DoubtsClock: bool
+    /// Whether the cluster is a restore or a fork in its first minutes of service.
+    IsNewCopy: bool
+    /// Whether the broker has started or resumed in the last minutes.
+    IsWaking: bool
+}
+
 /// The intervals of a cluster's recurring work.
 [<RequireQualifiedAccess; NoComparison; NoEquality>]
 type DutyCalendar = {
@@ -24,42 +70,99 @@ type OverdueDuties = {
     StandbyAudit: bool
 }
 
-/// Decides by the calendar which work is due, since a sleeping broker's timers do not run. All times are in
-/// milliseconds since 1970. See docs/internals/clocks.md.
+/// Decides which duty runs next, and by the calendar when a run is due, since a sleeping broker's timers do not run.
+/// Times are in milliseconds since 1970. See docs/internals/compaction.md and clocks.md.
 [<RequireQualifiedAccess>]
 module Duties =
     /// The time for which overdue work leaves a woken broker to its first clients.
     [<Literal>]
     let WakeDelayMs = 3000
 
-    /// The greatest lead over the store's clock at which a wall clock may bring work forward.
-    [<Literal>]
-    let private MaxLeadMs = 60_000L
+    /// The duties of a run, in their order.
+    let all = [
+        Duty.FinishChanges
+        Duty.ExpireClients
+        Duty.ArchiveClients
+        Duty.Retention
+        Duty.Merging
+        Duty.RetentionInChunks
+        Duty.Compaction
+        Duty.EarlyErasure
+        Duty.GarbageCollection
+        Duty.MoveObjects
+        Duty.KeepHistory
+    ]
+
+    /// The most that a duty destroys, and the time after which it lets others run. Without one, it is not interrupted.
+    let private ruleOf (duty: Duty) =
+        let second = ValueSome(TimeSpan.FromSeconds 1.0)
+
+        match duty with
+        | Duty.FinishChanges
+        | Duty.ArchiveClients
+        | Duty.Merging
+        | Duty.MoveObjects -> Destroys.Nothing, ValueNone
+        | Duty.ExpireClients
+        | Duty.Retention
+        | Duty.RetentionInChunks -> Destroys.LiveData, ValueNone
+        | Duty.Compaction -> Destroys.LiveData, second
+        | Duty.EarlyErasure -> Destroys.Garbage, second
+        | Duty.GarbageCollection
+        | Duty.KeepHistory -> Destroys.Garbage, ValueNone
+
+    /// Whether work may destroy this much now.
+    let allows (guard: DutyGuard) (destroys: Destroys) =
+        match destroys with
+        | Destroys.Nothing -> true
+        | Destroys.Garbage -> not guard.DoubtsClock
+        | Destroys.LiveData -> not guard.DoubtsClock && not guard.IsNewCopy
+
+    /// The first of the waiting duties that may start; none until all running ones have used up their time.
+    let next (guard: DutyGuard) (interval: TimeSpan) (running: struct (Duty * TimeSpan) seq) (waiting: Duty seq) =
+        let givesWay (struct (duty, took)) =
+            snd (ruleOf duty)
+            |> ValueOption.exists (fun budget -> took >= min budget interval)
+
+        let mayStart duty =
+            allows guard (fst (ruleOf duty))
+            && (guard.IsWaking || duty <> Duty.EarlyErasure)
+            && running |> Seq.forall (fun struct (other, _) -> other <> duty)
+
+        if Seq.forall givesWay running then
+            Seq.tryFind mayStart waiting |> ValueOption.ofOption
+        else
+            ValueNone
 
     let private milliseconds (time: TimeSpan) = int64 time.TotalMilliseconds
-
-    /// Whether the wall clock may bring work forward. A clock that is ahead would delete records early.
-    let trustsClock (wallClockMs: int64) (storeMs: int64) = wallClockMs - storeMs <= MaxLeadMs
 
     /// The start of the erasure period that contains a time. The first run of each period erases.
     let periodStartMs (originMs: int64) (period: TimeSpan) (timeMs: int64) =
         let periodMs = max 1L (milliseconds period)
         timeMs - ((timeMs - originMs) % periodMs + periodMs) % periodMs
 
+    /// The time of a shard's last run that had work.
+    let lastRunMs (originMs: int64) (state: ShardState) =
+        match state.Compactor with
+        | ValueSome claim -> claim.AtMs
+        | ValueNone -> originMs
+
     /// A time in the last period whose erasure an earlier broker has run. Garbage collection follows erasure, and
-    /// stores its own time minus `keptMs`. A result after the log's last entry shows that `keptMs` has changed.
-    let lastErasureMs (originMs: int64) (keptMs: int64) (collectedBeforeMs: int64) (lastEntryMs: int64) =
-        if collectedBeforeMs > 0L && keptMs <= lastEntryMs - collectedBeforeMs then
+    /// stores its own time minus `keptMs`. A result after the log's last entry shows that `keptMs` has grown. No
+    /// collection is stored until that time has passed, so the last run stands in for it.
+    let lastErasureMs originMs (keptMs: int64) (collectedBeforeMs: int64) (lastRunMs: int64) (lastEntryMs: int64) =
+        if collectedBeforeMs <= 0L then
+            originMs
+        elif keptMs <= lastEntryMs - collectedBeforeMs then
             collectedBeforeMs + keptMs
         else
-            originMs
+            lastRunMs
 
-    /// The overdue work of a shard that a broker has just loaded. The last claim dates the last run.
+    /// The overdue work of a shard that a broker has just loaded.
     let overdue (calendar: DutyCalendar) cleanup (nowMs: int64) (state: ShardState) : OverdueDuties =
-        let lastRunMs, isClaimed =
-            match state.Compactor with
-            | ValueSome claim -> claim.AtMs, nowMs - claim.AtMs < milliseconds calendar.ClaimLease
-            | ValueNone -> calendar.OriginMs, false
+        let lastRunMs = lastRunMs calendar.OriginMs state
+
+        let isClaimed =
+            state.Compactor.IsSome && nowMs - lastRunMs < milliseconds calendar.ClaimLease
 
         {
             Maintenance =

@@ -298,12 +298,16 @@ module Shard =
 
         { Events = events |> List.rev |> List.toArray; Reply = RecordsDeleted replies }
 
-    let private forgetExpired (settings: ShardSettings) (state: ShardState) (context: DecideContext) =
+    /// The events that forget all that has expired by this time, except the clients in their grace.
+    let expiries (settings: ShardSettings) (grace: ClientGrace) (nowMs: int64) (state: ShardState) =
+        let expired =
+            GroupOffsets.expiredExcept grace.SparesOffset settings.Groups settings.ProducerIdExpirationMs nowMs
+
         // Sort by name, because the order of a dictionary differs between processes.
         let groups =
             Array.sortBy fst [|
                 for KeyValue(groupId, group) in state.Groups do
-                    match GroupOffsets.expired settings.Groups settings.ProducerIdExpirationMs context.NowMs group with
+                    match expired group with
                     | [||] -> ()
                     | _ when ArchiveRules.isTombstone group state -> ()
                     | events -> groupId, events
@@ -313,26 +317,27 @@ module Shard =
             Array.sort [|
                 for KeyValue(transactionalId, transaction) in state.Transactions do
                     if
-                        TransactionRules.isExpired settings.Transactions context.NowMs transaction
+                        TransactionRules.isExpired settings.Transactions nowMs transaction
+                        && not (grace.SparesTransaction transaction.LastUpdateMs)
                         && not (ArchiveRules.mayOverride ArchiveKind.Transactions transaction.LastUpdateMs state)
                     then
                         transactionalId
             |]
 
-        let events = [|
+        [|
             for KeyValue(key, partition) in state.Partitions do
                 let mayGo id =
                     not (ArchiveRules.mayOverride ArchiveKind.Producers partition.Producers[id].LastTimeMs state)
 
                 match
-                    Partition.expiredProducers context.NowMs settings.ProducerIdExpirationMs partition
+                    Partition.expiredProducers nowMs settings.ProducerIdExpirationMs partition
                     |> Array.filter mayGo
                 with
                 | [||] -> ()
                 | producerIds -> ProducersExpired(key, producerIds)
 
             for KeyValue(topicId, removedAtMs) in state.RemovedTopics do
-                if context.NowMs - removedAtMs >= RemovedTopicMarkMs then
+                if nowMs - removedAtMs >= RemovedTopicMarkMs then
                     RemovedTopicForgotten topicId
 
             for groupId, events in groups do
@@ -342,8 +347,6 @@ module Shard =
             for transactionalId in transactionalIds do
                 TransactionChanged(transactionalId, TransactionalIdExpired)
         |]
-
-        { Events = events; Reply = Done }
 
     let private askGroup (settings: ShardSettings) (state: ShardState) (context: DecideContext) groupId command =
         let known: GroupContext = {
@@ -532,7 +535,11 @@ module Shard =
         | RemoveTopics topicIds ->
             let unknown = topicIds |> Array.filter (state.RemovedTopics.ContainsKey >> not)
             { Events = Array.map TopicRemoved unknown; Reply = Done }
-        | ForgetExpired -> forgetExpired settings state context
+        | ForgetExpired -> decide settings state (ForgetIdle(context.NowMs, ClientGrace.None)) context
+        | ForgetIdle(asOfMs, grace) -> {
+            Events = expiries settings grace (min asOfMs context.NowMs) state
+            Reply = Done
+          }
         | CollectObjects beforeMs when beforeMs <= state.ObjectsCollectedBeforeMs -> { Events = [||]; Reply = Done }
         | CollectObjects beforeMs -> { Events = [| ObjectsCollected beforeMs |]; Reply = Done }
         | ClaimCompaction(broker, leaseMs) -> claim state context broker leaseMs

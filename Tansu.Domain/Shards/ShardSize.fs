@@ -151,6 +151,7 @@ let precedence (state: ShardState) (command: ShardCommand) =
     | DeleteRecords _
     | RemoveTopics _
     | ForgetExpired
+    | ForgetIdle _
     | CollectObjects _
     | ClaimCompaction _
     | ReplaceChunks _

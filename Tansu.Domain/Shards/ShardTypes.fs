@@ -139,6 +139,29 @@ type GroupPositions = {
     SettledPositions: (TopicPartition * ShareRange list)[]
 }
 
+/// The idle clients that do not expire yet, because the broker has just woken: those that were last active in a range
+/// of time. Times are in milliseconds since 1970.
+[<RequireQualifiedAccess>]
+type ClientGrace = {
+    /// The start (exclusive) of the range for committed offsets.
+    OffsetsAfterMs: int64
+    /// The start (exclusive) of the range for transactional ids.
+    TransactionsAfterMs: int64
+    /// The end of both ranges.
+    WokeAtMs: int64
+} with
+
+    /// The grace that spares nobody.
+    static member None: ClientGrace = { OffsetsAfterMs = 0L; TransactionsAfterMs = 0L; WokeAtMs = 0L }
+
+    /// Whether an offset stays whose retention began at this time.
+    member this.SparesOffset(sinceMs: int64) =
+        sinceMs > this.OffsetsAfterMs && sinceMs <= this.WokeAtMs
+
+    /// Whether a transactional id stays that was last used at this time.
+    member this.SparesTransaction(sinceMs: int64) =
+        sinceMs > this.TransactionsAfterMs && sinceMs <= this.WokeAtMs
+
 /// Commands to a shard.
 type ShardCommand =
     /// Append record batches; each one is judged by itself (Produce).
@@ -199,6 +222,8 @@ type ShardCommand =
     | ChangeArchive of proposal: ArchiveProposal * namedAtMs: int64
     /// Move aborted transactions into pages, whose objects were named or still needed at `namedAtMs`.
     | ArchiveAborted of moves: AbortedMove[] * namedAtMs: int64
+    /// Like `ForgetExpired`, but as of the sender's time (milliseconds since 1970), and without the clients in a grace.
+    | ForgetIdle of asOfMs: int64 * grace: ClientGrace
 
 /// Events of a shard.
 type ShardEvent =

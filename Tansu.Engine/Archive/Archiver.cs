@@ -32,6 +32,9 @@ internal sealed class Archiver(
 
     private static readonly ArchiveKind[] Kinds = Enum.GetValues<ArchiveKind>();
 
+    /// <summary>Returns the idle clients that must not expire now; null while nothing may.</summary>
+    public required Func<ClientGrace?> FindGrace { get; init; }
+
     private SegmentNames Names =>
         field ??= new(reader.LogName, RandomGuid.Next(), () => replica.Current, options.TimeProvider);
 
@@ -94,9 +97,19 @@ internal sealed class Archiver(
     {
         var state = replica.Current.State;
         var all = ArchiveRules.runsOf(kind, state);
-        if (ArchivePlan.unexpired(settings, replica.NowMs, all) is var kept && kept.Length < all.Length)
+        var nowMs = replica.NowMs;
+        if (ArchivePlan.unexpired(settings, ClientGrace.None, nowMs, all).Length < all.Length
+            && FindGrace() is { } grace
+            && ArchivePlan.unexpired(settings, grace, nowMs, all) is var kept
+            && kept.Length < all.Length)
         {
             await SubmitAsync(ShardCommand.NewChangeArchive(ArchivePlan.replacing(kind, kept, state), long.MaxValue));
+            if (kind != ArchiveKind.Producers)
+            {
+                options.OnCompacted?.Invoke(
+                    $"expired {all[..^kept.Length].Sum(static run => run.ClientCount)} archived "
+                    + (kind == ArchiveKind.Groups ? "groups" : "transactional ids"));
+            }
         }
     }
 

@@ -2,6 +2,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
+using Tansu.Engine.Background;
 using Tansu.Engine.Reading;
 using Tansu.Log;
 
@@ -20,15 +21,23 @@ public sealed class ShardArchive : IStateLoader<ShardState, ShardCommand, ShardE
     private readonly ShardReplica _replica;
     private readonly RunReader _runs;
     private readonly ShardSettings _settings;
+    private readonly WakeClock _clock;
     private readonly CommonOptions _options;
     private readonly TroubleNotice _trouble;
     private Task _lastScan = Task.CompletedTask;
 
-    internal ShardArchive(ShardReplica replica, RunReader runs, ShardSettings settings, CommonOptions options)
+    internal ShardArchive(
+        ShardReplica replica, RunReader runs, ShardSettings settings, WakeClock clock, CommonOptions options)
     {
+        _clock = clock;
         (_replica, _runs, _settings, _options) = (replica, runs, settings, options);
         _trouble = new(options.OnNotice ?? delegate { }, options.TimeProvider);
     }
+
+    /// <summary>The idle clients that must not expire now. Walks all groups and transactional ids.</summary>
+    internal ClientGrace Grace => _clock.WokeAtMs.TryGet(out var wokeAtMs)
+        ? ClientGraceModule.afterWake(_settings, wokeAtMs, _replica.Current.State)
+        : ClientGrace.None;
 
     /// <summary>Finds a transactional id in the newest state or its archive; null if it does not exist.</summary>
     public async ValueTask<Transaction?> FindTransactionAsync(string transactionalId)
@@ -154,9 +163,14 @@ public sealed class ShardArchive : IStateLoader<ShardState, ShardCommand, ShardE
         }
     }
 
-    private ArchiveRow? Unexpired(ArchiveRun run, ArchiveBlockContent.Row stored, long timeMs) =>
-        ArchiveLookup.unexpired(_settings, timeMs, run, RowCodec.Decode(run.Kind, stored.Key, stored.Value))
-            is { IsSome: true } row ? row.Value : null;
+    private ArchiveRow? Unexpired(ArchiveRun run, ArchiveBlockContent.Row stored, long timeMs)
+    {
+        // After a wake, a row stays as long as its run does.
+        var isSpared = _clock.WokeAtMs.TryGet(out var wokeAtMs)
+            && ClientGraceModule.sparesRun(new(0, 0, wokeAtMs), run);
+        var row = RowCodec.Decode(run.Kind, stored.Key, stored.Value);
+        return ArchiveLookup.unexpired(_settings, isSpared ? 0 : timeMs, run, row).TryGet(out var kept) ? kept : null;
+    }
 
     private StoreUnavailableException Unreadable(Exception failure)
     {

@@ -51,7 +51,8 @@ public sealed class Cluster : IAsyncDisposable
     private readonly ForkParent? _parent;
     private readonly DutyCalendar _calendar;
     private readonly bool _savesFinalSnapshots;
-    private readonly bool _isNewCopy;
+    private readonly CalendarWatch _calendarWatch;
+    private readonly NewCopy? _newCopy;
     private IDisposable? _signals;
 
     private Cluster(OpenedLogs logs, ClusterOptions options)
@@ -68,7 +69,7 @@ public sealed class Cluster : IAsyncDisposable
         var claimLease = ShardOpener.ClaimLease(options.PassInterval);
         _calendar = new(identity.CreatedAtMs, options.PassInterval, claimLease, options.ErasePeriod);
         _savesFinalSnapshots = store.Limits.SnapshotMinEntryBytes > 0;
-        _isNewCopy = logs.IsNewCopy;
+        _newCopy = logs.NewCopy;
         _roomProbe = new RoomProbe(store.FirstBlobs, ClusterShard.LogName(0), logs.ReplicaOptions);
         _nodeListeners = new NodeListeners(Self.Id, options.FurtherListeners);
         if (store.Limits.IsShared)
@@ -140,7 +141,7 @@ public sealed class Cluster : IAsyncDisposable
         _tables = Lake is null ? null : new TableKeeper(
             catalog, shards, nodes, Peers, Schemas, new TableOptions(options, Lake, Self.Id, options.LakeMemoryBytes))
         {
-            IsPaused = () => Standby?.Status.PausesTables == true,
+            IsPaused = () => Standby?.Status.PausesTables == true || logs.ShardOpener.Clock.Guard.DoubtsClock,
         };
 
         var history = new HistoryOptions(options, options.HistoryIn(store), StateBudget, Lake);
@@ -154,10 +155,15 @@ public sealed class Cluster : IAsyncDisposable
         DataStore = store.Data is { } data ? new(shards, store, data, turn, moving, options) : null;
         _urgent = new UrgentCompaction(catalog, shards, StateBudget, Disk, turn, options);
         _archiving = new UrgentArchiving(shards, StateBudget, options);
-        _housekeeper = new(catalog, shards, nodes, History, Schemas, DataStore, turn, options.Groups, options)
+        var clients = new ClientExpiry(catalog, logs.ShardOpener.Settings, options);
+        _housekeeper = new(catalog, shards, nodes, History, Schemas, DataStore, turn, clients, options)
         {
             Ended = _runner.Completion,
-            Calendar = new(_runner, TryCheckClockAsync, options),
+            Clock = logs.ShardOpener.Clock,
+        };
+        _calendarWatch = new(_runner, logs.ShardOpener.Clock, TryCheckClockAsync, options)
+        {
+            OnResumed = Transactions.CountSuspension,
         };
         _buckets = () => store.Buckets.Concat(Standby?.Store?.Buckets ?? []);
         RecordedStandby = new(store, _runner, mayNeglect: options is { Stores: null, IsReadOnly: false }, options);
@@ -380,16 +386,14 @@ public sealed class Cluster : IAsyncDisposable
         var overdue = Shards.Where(static shard => shard.Index == 0 || shard.Replica.Current.EntryNumber > 0)
             .Select(shard => shard.Compactor.FindOverdue(_calendar))
             .ToList();
-
-        // The operator of an old backup may need the first minute to lengthen retention.
-        if (!_isNewCopy && overdue.Exists(static duties => duties.Maintenance))
+        if (overdue.Exists(static duties => duties.Maintenance))
         {
-            _housekeeper.MakeDue();
+            _housekeeper.Job.MakeDue();
             Standby?.MakeDue(includesAudit: overdue.Exists(static duties => duties.StandbyAudit));
         }
 
         Transactions.Backdate();
-        _runner.Start(Stage.Housekeeping, _housekeeper.Calendar.Job);
+        _runner.Start(Stage.Housekeeping, _calendarWatch.Job, _newCopy?.Job);
     }
 
     /// <summary>Summarizes this broker's states, for <see cref="ClusterOptions.BeforeRollback"/>.</summary>
@@ -652,7 +656,10 @@ public sealed class Cluster : IAsyncDisposable
             OnNotice = _options.OnNotice,
         });
         var turn = new PassTurn(_options.PassInterval, _runner.Stopping(Stage.Housekeeping));
-        return new(FollowedOf(logs), stores, Peers, _options.Clients, turn, following, _options);
+        return new(FollowedOf(logs), stores, Peers, _options.Clients, turn, following, _options)
+        {
+            Clock = logs.ShardOpener.Clock,
+        };
     }
 
     /// <summary>Connects the events that wake jobs, starts the jobs, and opens the links.</summary>
@@ -677,8 +684,12 @@ public sealed class Cluster : IAsyncDisposable
         Disk?.OnShort = _urgent.Job.Wake;
         _shards.ForEach(shard =>
         {
-            shard.Compactor.BetweenPartitions = _urgent.ShortenAsync;
-            shard.Compactor.OnBacklog = _housekeeper.Job.Wake;
+            shard.Compactor.GiveWay = async () =>
+            {
+                await _urgent.ShortenAsync();
+                await _housekeeper.GiveWayAsync();
+            };
+            shard.Compactor.OnBacklog = _housekeeper.OnBacklog;
             _runner.Start(Stage.Coordination, shard.Groups.Job);
         });
         _runner.Start(Stage.Housekeeping, _housekeeper.Job, _urgent.Job, _archiving.Job, DataStore?.Job, _tables?.Job);

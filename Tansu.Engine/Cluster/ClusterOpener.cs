@@ -30,8 +30,8 @@ internal sealed record OpenedLogs(
     ProducerIdSource ProducerIds,
     RollbackRecovery? Recovery)
 {
-    /// <summary>Whether this broker is the first to start on a backup, a restore or a fork.</summary>
-    public bool IsNewCopy { get; init; }
+    /// <summary>Counts the first minutes of a backup, a restore or a fork; null for any other cluster.</summary>
+    public NewCopy? NewCopy { get; init; }
 }
 
 /// <summary>Opens and checks the logs of a cluster. Then registers this broker's node.</summary>
@@ -182,6 +182,14 @@ internal static class ClusterOpener
         var ids = new ProducerIdSource(
             opened, options.ProducerIdBlockSize, options.ProducerIdExpirationMs, options.TimeProvider);
         var backlogs = new BacklogClock(opened, shards, options);
+        NewCopy? newCopy = null;
+        if (options.FollowsCalendar && identity.CopyOf.Length > 0 && store.Marks is { } marks)
+        {
+            newCopy = await options.Patience.RunAsync(
+                () => NewCopy.OpenAsync(new(marks, null), isNewCopy, shardOpener.Clock, options, cancellationToken),
+                cancellationToken);
+        }
+
         Node self;
         if (options.IsReadOnly)
         {
@@ -245,7 +253,7 @@ internal static class ClusterOpener
         return new OpenedLogs(
             identity, store, parent, replicaOptions, catalogLog, cuts, shards, shardOpener, nodes, ids, recovery)
         {
-            IsNewCopy = isNewCopy,
+            NewCopy = newCopy,
         };
     }
 

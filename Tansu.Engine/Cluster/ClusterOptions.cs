@@ -154,6 +154,12 @@ public sealed record ClusterOptions : CommonOptions
     /// <summary>Whether the store is a standby, which this broker only reads.</summary>
     public bool IsReadOnly { get; init; }
 
+    /// <summary>
+    /// Whether the caller calls <see cref="Cluster.FollowCalendar"/>, so that starts, suspensions and jumps of the
+    /// clock hold expiry back. False where tests move the clock.
+    /// </summary>
+    public bool FollowsCalendar { get; init; }
+
     /// <summary>Opens the stores of a fork's parent.</summary>
     public StoreOpener OpenParent { get; init; } = StoreUrl.OpenAsync;
 

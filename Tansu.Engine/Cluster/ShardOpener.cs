@@ -3,6 +3,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
 using Tansu.Engine.Archive;
+using Tansu.Engine.Background;
 using Tansu.Engine.Compaction;
 using Tansu.Engine.Groups;
 using Tansu.Engine.Guards;
@@ -50,12 +51,14 @@ internal sealed class ShardOpener(
         new(options.CompactionMemoryBytes * 2 * options.MergeJobs / CompactorOptions.UsualMergeJobs);
 
     private readonly RecentCopies _copies = new();
-    private readonly ShardSettings _settings =
-        new(options.ProducerIdExpirationMs, options.Groups, options.Transactions);
-
     private readonly ArchiveCache<ArchiveIndexContent> _runIndexes = new(Math.Min(64 << 20, options.StateBytes / 8));
     private readonly ArchiveCache<ArchiveBlockContent.Row[]> _runBlocks =
         new(Math.Min(16 << 20, options.StateBytes / 16));
+
+    public ShardSettings Settings { get; } = new(options.ProducerIdExpirationMs, options.Groups, options.Transactions);
+
+    /// <summary>Guards all work that destroys.</summary>
+    public WakeClock Clock { get; } = new(options, options.FollowsCalendar);
 
     public PartitionWaiters Waiters { get; } = new();
 
@@ -112,7 +115,7 @@ internal sealed class ShardOpener(
         var observer = new ShardObserver(reader, Waiters);
         var replica = await OpenReplicaAsync(log, index, observer, cancellationToken);
         var runs = new RunReader(reader.Index, _runIndexes, _runBlocks);
-        var archive = new ShardArchive(replica, runs, _settings, options);
+        var archive = new ShardArchive(replica, runs, Settings, Clock, options);
         replica.LoadWith(archive);
         observer.Groups = new GroupCoordinator(replica, new GroupCoordinatorOptions
         {
@@ -151,6 +154,8 @@ internal sealed class ShardOpener(
             ClaimLease = ClaimLease(options.PassInterval),
             UrgentClaimLease = store.Limits.IsShared ? ClaimLease(TimeSpan.Zero) : TimeSpan.Zero,
             IsUrgent = () => replicaOptions.StateBudget.IsIndexLarge,
+            Guard = () => Clock.Guard,
+            OnProgress = options.OnCompacted,
             StoreClock = options.StoreClock,
             MostRest = PassTurn.LeastPauseOf(options.PassInterval) / shardCount,
             StoreTimeout = options.StoreTimeout,
@@ -166,7 +171,10 @@ internal sealed class ShardOpener(
         {
             GroupRecords = new GroupRecords(observer.Deletions, index, identity.ShardCount),
             Archive = archive,
-            Archiver = new Archiver(replica, reader, runs, store.FirstBlobs, _settings, ArchiveLimitsOf, options),
+            Archiver = new Archiver(replica, reader, runs, store.FirstBlobs, Settings, ArchiveLimitsOf, options)
+            {
+                FindGrace = () => Duties.allows(Clock.Guard, Destroys.LiveData) ? archive.Grace : null,
+            },
             Observer = observer,
         };
     }
@@ -179,7 +187,7 @@ internal sealed class ShardOpener(
         IEventLog log, int index, ShardObserver observer, CancellationToken cancellationToken)
     {
         var ofShard = replicaOptions with { WriterPlace = index };
-        var decider = options.Tuning.Rules(new ShardDecider(_settings, ClusterIdentity.FirstLevel(identity, index)));
+        var decider = options.Tuning.Rules(new ShardDecider(Settings, ClusterIdentity.FirstLevel(identity, index)));
         var watcher = options.Tuning.Observer(index, observer);
         var isNew = WasStoreEmpty && index < identity.ShardCount;
         ShardReplica replica = null!;

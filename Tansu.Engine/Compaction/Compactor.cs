@@ -9,9 +9,9 @@ namespace Tansu.Engine.Compaction;
 using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 
 /// <summary>
-/// Runs the passes over one shard, and has the order of their steps: retention, merging, compaction by key, erasure,
-/// and the collection of garbage. Any number of brokers may run passes at once: <c>decide</c> replaces chunks only if
-/// they are still there. Run one pass at a time.
+/// Does the duties that concern the records of one shard: retention, merging, compaction by key, erasure, and the
+/// collection of garbage. Any number of brokers may run passes at once: <c>decide</c> replaces chunks only if they are
+/// still there. Run one duty at a time, unless that one gives way.
 /// </summary>
 public sealed class Compactor
 {
@@ -70,7 +70,7 @@ public sealed class Compactor
         _tally = new CommitTally(options);
         _retention = new Retention();
         _merger = new Merger(memory, pace, options, helpers);
-        _keys = new KeyCompaction(pace);
+        _keys = new KeyCompaction(pace, helpers);
         _shelves = new Shelves();
         _trimmer = new LogTrimmer(replica, log, claim, _tally, options);
         var rewriter = new ObjectRewriter(_merger, _shelves, pace);
@@ -79,7 +79,7 @@ public sealed class Compactor
         OnLogRead();
     }
 
-    /// <summary>Counts of all passes that have ended, and of jobs for other brokers.</summary>
+    /// <summary>Counts of all passes, and of jobs for other brokers.</summary>
     public CompactionCounts Counts { get; private set; }
 
     /// <summary>Whether the last run postponed merging or compaction until retained space is released.</summary>
@@ -96,12 +96,8 @@ public sealed class Compactor
     /// </summary>
     public Action? OnBacklog { get; set; }
 
-    /// <summary>Runs between the partitions that a pass compacts by key, since all of them may take long.</summary>
-    internal Func<Task>? BetweenPartitions { get; set; }
-
-    /// <summary>Whether any partition is compacted by key.</summary>
-    internal bool HasCompactedPartitions =>
-        KeyCompaction.Compacted(_shard.Replica.Current.State, new(_shard.CleanupOf)).Any();
+    /// <summary>Runs between the steps of long duties, so that others get their turn.</summary>
+    internal Func<Task>? GiveWay { get; set; }
 
     /// <summary>Counts the records of a committed entry. Called for every entry, in order.</summary>
     public void OnCommitted(long entryNumber, IReadOnlyList<ShardEvent> events)
@@ -125,8 +121,20 @@ public sealed class Compactor
     /// <exception cref="StoreRefusedException">
     /// The store refuses for good, or refuses something that the whole shard needs.
     /// </exception>
-    public Task<CompactionCounts> PassAsync(CancellationToken cancellationToken) =>
-        PassAsync(skipsKeys: false, cancellationToken);
+    public async Task<CompactionCounts> PassAsync(CancellationToken cancellationToken)
+    {
+        ForgetBacklog();
+        var scope = BeginPass(cancellationToken);
+        using (scope)
+        {
+            foreach (var duty in Duties.all.Where(static duty => !duty.IsEarlyErasure))
+            {
+                await DoAsync(scope, duty);
+            }
+        }
+
+        return scope.Counts;
+    }
 
     /// <summary>
     /// Runs a pass that only frees memory. If the usual steps do not halve the index, it merges chunks and moves them
@@ -148,6 +156,15 @@ public sealed class Compactor
         return result;
     }
 
+    /// <summary>Like <see cref="HelpAsync"/>, for a job of compaction by key.</summary>
+    public async Task<ReadOnlyMemory<byte>> HelpCleanAsync(
+        ReadOnlyMemory<byte> request, CancellationToken cancellationToken)
+    {
+        var (job, result) = (CleaningMessages.DecodeJob(request), ReadOnlyMemory<byte>.Empty);
+        await InScopeAsync(async scope => result = await CleaningJobs.HelpAsync(scope, job), cancellationToken);
+        return result;
+    }
+
     /// <summary>Begins an erasure at once, even if another broker has the claim. Fails as a pass does.</summary>
     /// <param name="onCounted">Receives the work, piece by piece.</param>
     /// <param name="cancellationToken">Abandons the erasure.</param>
@@ -163,6 +180,7 @@ public sealed class Compactor
 
         async Task BeginAsync(CompactionScope scope)
         {
+            scope.IsRequested = true;
             await scope.Claim.SeizeAsync();
             _tally.SuspectDeletion();
             endMs = await EraseWithinRoomAsync(scope) ? scope.Replica.NowMs : null;
@@ -199,11 +217,80 @@ public sealed class Compactor
             _shelves.CollectNowAsync(scope, StraySearch.All, keepsHistory: false);
     }
 
-    /// <summary>Runs one pass, with or without compaction by key.</summary>
-    internal Task<CompactionCounts> PassAsync(bool skipsKeys, CancellationToken cancellationToken)
+    /// <summary>Begins a pass, whose duties the caller runs. The caller disposes the result.</summary>
+    internal CompactionScope BeginPass(CancellationToken cancellationToken, Action<CompactionCounts>? onCounted = null)
     {
-        ForgetBacklog();
-        return InScopeAsync(scope => PassAsync(scope, skipsKeys), cancellationToken);
+        return new CompactionScope(_shard, _options, GiveWay, Count, cancellationToken);
+
+        void Count(CompactionCounts more)
+        {
+            onCounted?.Invoke(more);
+            lock (_counting)
+            {
+                Counts += more;
+            }
+        }
+    }
+
+    /// <summary>Does a duty of a pass, if it concerns records. Fails as <see cref="PassAsync"/> does.</summary>
+    internal async Task DoAsync(CompactionScope scope, Duty duty)
+    {
+        try
+        {
+            if (!scope.HasBegun)
+            {
+                scope.HasBegun = true;
+                await PrepareAsync(scope);
+            }
+
+            await (scope.HasEnded ? Task.CompletedTask : duty switch
+            {
+                { IsRetention: true } => TryAsync(() => ExpireAsync(scope)),
+                { IsMerging: true } => TryAsync(() => MergeAsync(scope)),
+                { IsRetentionInChunks: true } => TryAsync(() => _retention.ExpireInsideAsync(scope, isExact: false)),
+                { IsCompaction: true } => CompactAsync(),
+                { IsEarlyErasure: true } => TryAsync(() => _eraser.EraseEarlyAsync(scope)),
+                { IsGarbageCollection: true } => CollectAsync(),
+                _ => Task.CompletedTask,
+            });
+        }
+        catch (Exception failure)
+        {
+            scope.HasEnded = true;
+
+            // If an object is missing, another broker has compacted its chunks. The next pass has the newer state.
+            if (failure is not MissingException)
+            {
+                throw;
+            }
+        }
+
+        Task TryAsync(Func<Task> step) => scope.Guard.TryWithoutLimitAsync(step);
+
+        async Task CompactAsync()
+        {
+            await TryAsync(() => _keys.CleanDueAsync(scope, scope.Cleanups()));
+            if (scope.Counts.PartitionsCleaned > 0)
+            {
+                // Only compacted pages move into branches.
+                await TryAsync(() => _shelves.ShelveAsync(scope, _options.Limits));
+            }
+
+            MergingWaitsForSpace = scope.Space is { IsRetained: true, Postponed: > 0 };
+            await TryAsync(() => _eraser.EraseIfDueAsync(scope));
+
+            // A collection that has interrupted this duty was held back by it, and could not date its erasure.
+            await (scope.CollectsAsOfMs < long.MaxValue ? CollectAsync() : Task.CompletedTask);
+        }
+
+        async Task CollectAsync()
+        {
+            // The segments of running jobs are not committed yet, and must not pass for strays.
+            var keepsJobsMs = (_keys.NamesFromMs + _options.KeptMs) ?? long.MaxValue;
+            scope.CollectsAsOfMs = Math.Min(_eraser.CollectsAsOfMs(scope), keepsJobsMs);
+            await TryAsync(() => _shelves.CollectAsync(scope, _merger));
+            await _trimmer.TrimAsync(scope.Token);
+        }
     }
 
     /// <inheritdoc cref="Duties.overdue"/>
@@ -238,7 +325,7 @@ public sealed class Compactor
         CancellationToken cancellationToken,
         Action<CompactionCounts>? onCounted = null)
     {
-        using var scope = new CompactionScope(_shard, _options, BetweenPartitions, onCounted, cancellationToken);
+        using var scope = BeginPass(cancellationToken, onCounted);
         try
         {
             if (_linker is not null)
@@ -253,44 +340,40 @@ public sealed class Compactor
             // Another broker has compacted the same chunks, and their objects are deleted. The next pass begins with
             // the newer state.
         }
-        finally
-        {
-            scope.Count(new CompactionCounts { Reads = scope.Loader.Reads, ReadBytes = scope.Loader.ReadBytes });
-            lock (_counting)
-            {
-                Counts += scope.Counts;
-            }
-        }
 
         return scope.Counts;
     }
 
-    private async Task PassAsync(CompactionScope scope, bool skipsKeys)
+    private async Task PrepareAsync(CompactionScope scope)
     {
         // A shard that was added has an empty state until its first use, so the pass would find no work.
         await (scope.Replica.IsRead ? Task.CompletedTask : scope.Replica.CatchUpAsync(_options.StoreTimeout));
-        scope.SkipsKeys = skipsKeys;
+        await (_linker?.RecognizeAsync(scope) ?? Task.CompletedTask);
         scope.RestLeft = _options.MostRest;
         await scope.Guard.TryWithoutLimitAsync(() => scope.Space.FindRetentionAsync(scope.Token));
-        await scope.Guard.TryWithoutLimitAsync(() => CompactAsync(scope));
-        MergingWaitsForSpace = scope.Space is { IsRetained: true, Postponed: > 0 };
-        await scope.Guard.TryWithoutLimitAsync(() => _retention.ExpireInsideAsync(scope, isExact: false));
-        await scope.Guard.TryWithoutLimitAsync(() => _eraser.EraseIfDueAsync(scope));
-        await scope.Guard.TryWithoutLimitAsync(() => _shelves.CollectAsync(scope, _merger));
-        await _trimmer.TrimAsync(scope.Token);
     }
 
-    private async Task CompactAsync(CompactionScope scope)
+    private async Task ExpireAsync(CompactionScope scope)
     {
-        var cleanup = scope.Cleanups();
-        var isDue = IsDue(scope, cleanup) || (await _keys.FindDueAsync(scope, cleanup)).Count > 0;
-        if (!isDue || !await scope.Claim.TakeAsync())
+        var (cleanup, state) = (scope.Cleanups(), scope.State);
+        var isDue = CompactionPlan.expired(cleanup, scope.NowMs, state).Length > 0
+            || ShelvingPlan.toRegroup(_options.Shelving, cleanup, state).Length > 0;
+        if (isDue && await scope.Claim.TakeAsync())
+        {
+            scope.HasWork = true;
+            await _retention.ExpireAsync(scope, cleanup);
+        }
+    }
+
+    private async Task MergeAsync(CompactionScope scope)
+    {
+        if (!(scope.HasWork || IsMergingDue(scope)) || !await scope.Claim.TakeAsync())
         {
             return;
         }
 
-        scope.Count(new CompactionCounts { Passes = 1 });
-        await _retention.ExpireAsync(scope, cleanup);
+        scope.HasWork = true;
+        var cleanup = scope.Cleanups();
         var keptFrom = _linker is null ? null : await _linker.LinkAsync(scope, cleanup);
         ShardState Mergeable() =>
             keptFrom is { } entry ? LinkPlan.before(entry, scope.LastingState()) : scope.LastingState();
@@ -303,8 +386,6 @@ public sealed class Compactor
         {
             await EmptyOldestFilesAsync(scope);
         }
-
-        await _keys.CleanDueAsync(scope, cleanup);
 
         // A busy pass leaves more small chunks, so that it keeps up.
         var limits = scope.Worked > _options.BusyAfter ? _options.Limits.Busy : _options.Limits;
@@ -341,14 +422,12 @@ public sealed class Compactor
         }
     }
 
-    private bool IsDue(CompactionScope scope, Cleanups cleanup)
+    private bool IsMergingDue(CompactionScope scope)
     {
-        var (state, lasting) = (scope.State, scope.LastingState());
+        var lasting = scope.LastingState();
         return CompactionPlan.hasFreshJobs(_options.Limits, lasting)
-            || CompactionPlan.expired(cleanup, scope.NowMs, state).Length > 0
             || CompactionPlan.mergeJobs(_options.Limits, _options.JobBytes, lasting).Length > 0
-            || ShelvingPlan.toRegroup(_options.Shelving, cleanup, state).Length > 0
-            || IndexPager.IsDue(_options.Limits, state);
+            || IndexPager.IsDue(_options.Limits, scope.State);
     }
 
     private async Task ShortenAsync(CompactionScope scope)
@@ -381,7 +460,7 @@ public sealed class Compactor
     {
         if (_options.Disk is not { } disk)
         {
-            return await _eraser.EraseAsync(scope, isRequested: true);
+            return await _eraser.EraseAsync(scope);
         }
 
         if (disk.Look() == RoomLevel.Ample && await TryEraseAsync(scope) is { } isErased)
@@ -402,7 +481,7 @@ public sealed class Compactor
         }
 
         scope.Space.IsLifted = true;
-        return await _eraser.EraseAsync(scope, isRequested: true);
+        return await _eraser.EraseAsync(scope);
     }
 
     /// <summary>Returns whether a requested erasure is complete; null if it may have lacked disk space.</summary>
@@ -411,7 +490,7 @@ public sealed class Compactor
         var postponed = scope.Space.Postponed;
         try
         {
-            if (await _eraser.EraseAsync(scope, isRequested: true))
+            if (await _eraser.EraseAsync(scope))
             {
                 return true;
             }

@@ -129,6 +129,12 @@ public sealed record CompactorOptions
     /// </summary>
     public Action<string>? OnNotice { get; init; }
 
+    /// <summary>Receives one line about the progress of long work. Must not throw.</summary>
+    public Action<string>? OnProgress { get; init; }
+
+    /// <summary>Returns the guard of all work that destroys.</summary>
+    internal Func<DutyGuard> Guard { get; init; } = static () => default;
+
     /// <summary>The copies of all shards on <see cref="Disk"/>.</summary>
     internal RecentCopies Copies { get; init; } = new();
 

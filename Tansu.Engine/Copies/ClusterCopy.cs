@@ -155,7 +155,19 @@ public sealed class ClusterCopy : IAsyncDisposable
             RecordBytes = _moment.Shards.SelectMany(static shard => shard.State.Partitions.Values)
                 .Sum(PartitionModule.sizeBytes),
             BytesToCopy = bytes,
+            ExpiredTopics = _request.IsBackup ? [] : await FindExpiredAsync(cancellationToken),
         };
+    }
+
+    private async Task<string[]> FindExpiredAsync(CancellationToken cancellationToken)
+    {
+        var readers = new RecordsReader[_moment.Shards.Length];
+        for (var index = 0; index < readers.Length; index++)
+        {
+            readers[index] = (await OpenShardAsync(index, cancellationToken)).Reader;
+        }
+
+        return await ExpiredTopics.FindAsync(_moment, readers, NowMs, cancellationToken);
     }
 
     /// <summary>Counts the groups, including archived ones. A copy restarts the retention of their offsets.</summary>

@@ -108,4 +108,7 @@ public sealed record CopyPlan
 
     /// <summary>The bytes that are copied. Objects that the target has already are left out.</summary>
     public required long BytesToCopy { get; init; }
+
+    /// <summary>The topics with records that are past their retention. A backup does not look for them.</summary>
+    public required IReadOnlyList<string> ExpiredTopics { get; init; }
 }

@@ -10,8 +10,8 @@ using Tansu.Log;
 namespace Tansu.Engine.Housekeeping;
 
 /// <summary>
-/// Runs the passes: finishes upgrades and topic deletions after a crash, forgets expired producers, applies retention,
-/// and compacts. Writes only if there is something to do, so an idle cluster is silent.
+/// Runs maintenance: does the duties that <see cref="Duties.next"/> picks, on the shards that this node leads. Other
+/// shards cost it no request. Writes only if there is something to do, so an idle cluster is silent.
 /// </summary>
 internal sealed class Housekeeper(
     CatalogLog catalog,
@@ -21,27 +21,36 @@ internal sealed class Housekeeper(
     SchemaRegistry schemas,
     DataStoreKeeper? dataStore,
     PassTurn turn,
-    GroupSettings groups,
+    ClientExpiry clients,
     CommonOptions options)
 {
-    /// <summary>Limits the archiving of one pass, so that a stream of new clients cannot delay compaction.</summary>
+    /// <summary>Limits the archiving of one run, so that a stream of new clients cannot delay compaction.</summary>
     private const int MaxArchiveRounds = 16;
 
     /// <summary>
-    /// The first pass waits this long, so that a start stays cheap, unless it is overdue or producers write much.
+    /// The first run waits this long, so that a start stays cheap, unless it is overdue or producers write much.
     /// </summary>
     private static readonly TimeSpan StartDelay = TimeSpan.FromMinutes(1);
 
-    private volatile bool _defersKeys;
+    /// <summary>The duties that have begun, with their timestamps. All but the last are letting others run.</summary>
+    private readonly List<(Duty Duty, long Begun)> _running = [];
+
+    /// <summary>The innermost run, if its duties may be interrupted.</summary>
+    private MaintenanceRun? _run;
+
+    /// <summary>Both clocks at the start of the last run, since either may miss a suspension.</summary>
+    private (DateTimeOffset Time, long Timestamp) _begun;
+    private long _endedAt;
+    private ExceptionDispatchInfo? _failure;
+    private volatile bool _hasBacklog;
 
     /// <summary>Completes when a log has failed for good, which ends the broker.</summary>
     public required Task Ended { get; init; }
 
-    /// <summary>Tells whether the wall clock may be wrong.</summary>
-    public required CalendarWatch Calendar { get; init; }
+    /// <summary>Guards the duties that destroy.</summary>
+    public required WakeClock Clock { get; init; }
 
-    /// <summary>Wake the job when so many records have gathered that the next pass should begin soon.</summary>
-    public Job Job => field ??= new Job("housekeeping", RunAsync)
+    public Job Job => field ??= new Job("housekeeping", RunJobAsync)
     {
         FollowsCalendar = true,
         FirstPause = new(turn.LeastPause, (StartDelay < turn.Interval ? StartDelay : turn.Interval) - turn.LeastPause),
@@ -53,14 +62,38 @@ internal sealed class Housekeeper(
             : (turn.LeastPause, turn.LeastPause),
     };
 
-    /// <summary>Runs one pass, after the one under way has ended.</summary>
-    public async Task PassAsync() => (await turn.TakeAsync(() => DoAllAsync(skipsKeys: false)))?.Throw();
+    /// <summary>
+    /// Whether a run should interrupt a long duty, which keeps some time even if runs are always due.
+    /// </summary>
+    private bool IsRunDue =>
+        options.TimeProvider.GetElapsedTime(_endedAt) >= turn.LeastPause / 2
+        && (options.TimeProvider.GetElapsedTime(_begun.Timestamp) >= (_hasBacklog ? turn.LeastPause : turn.Interval)
+            || options.TimeProvider.GetUtcNow() - _begun.Time >= turn.Interval);
 
-    /// <summary>Brings the first pass forward, because it is overdue.</summary>
-    public void MakeDue()
+    /// <summary>Does every duty once and in order, after the current run has ended.</summary>
+    public Task PassAsync() => RunInTurnAsync(mayInterrupt: false);
+
+    /// <summary>Brings the next run forward, because many records have gathered. For any thread.</summary>
+    public void OnBacklog()
     {
-        _defersKeys = shards.All.Any(static shard => shard.Compactor.HasCompactedPartitions);
-        Job.MakeDue();
+        _hasBacklog = true;
+        Job.Wake();
+    }
+
+    /// <summary>
+    /// Lets other duties run if the caller's has used up its time: the rest of its run, and then each run that is due.
+    /// The caller has the turn.
+    /// </summary>
+    public async Task GiveWayAsync()
+    {
+        if (_run is { } run)
+        {
+            await DoWaitingAsync(run);
+            if (IsRunDue && !Clock.Guard.DoubtsClock && PickFrom(Duties.all) is not null)
+            {
+                await RunAsync(mayInterrupt: true);
+            }
+        }
     }
 
     /// <summary>Moves the marks of all logs to their ends, as far as the store allows now.</summary>
@@ -70,85 +103,135 @@ internal sealed class Housekeeper(
         .Append(schemas.Log?.Guard)
         .Select(static guard => guard?.MarkAsync() ?? Task.CompletedTask));
 
-    private async Task<Pause> RunAsync(CancellationToken stopping)
+    private async Task<Pause> RunJobAsync(CancellationToken stopping)
     {
-        if (Calendar.DoubtsClock)
+        // A run without its main duties would postpone them by an interval.
+        if (Clock.Guard.DoubtsClock)
         {
             return Pause.Of(TimeSpan.FromSeconds(1));
         }
 
-        var begun = options.TimeProvider.GetTimestamp();
-        if (_defersKeys)
-        {
-            // The broker may stop before it has read the compacted topics, so do all else first. The full pass repeats
-            // and reports any step that fails here.
-            _defersKeys = false;
-            await turn.TakeAsync(() => DoAllAsync(skipsKeys: true));
-        }
-
-        await PassAsync();
-        return new Pause(turn.LeastPause - options.TimeProvider.GetElapsedTime(begun), turn.Interval - turn.LeastPause);
+        await RunInTurnAsync(mayInterrupt: true);
+        var took = options.TimeProvider.GetElapsedTime(_begun.Timestamp);
+        return new Pause(turn.LeastPause - took, turn.Interval - turn.LeastPause);
     }
 
-    /// <summary>Returns the first failure; null if there was none.</summary>
-    private async Task<ExceptionDispatchInfo?> DoAllAsync(bool skipsKeys)
+    /// <summary>Takes the turn for a run, and throws its first failure at the end.</summary>
+    private async Task RunInTurnAsync(bool mayInterrupt)
     {
-        List<ExceptionDispatchInfo?> failures =
-        [
-            await TryAsync(() => catalog.FinishUpgradeAsync(options.StoreTimeout)),
+        var failure = await turn.TakeAsync(async () =>
+        {
+            _failure = null;
+            await RunAsync(mayInterrupt);
+            return _failure;
+        });
+        failure?.Throw();
+    }
+
+    private async Task RunAsync(bool mayInterrupt)
+    {
+        _begun = (options.TimeProvider.GetUtcNow(), options.TimeProvider.GetTimestamp());
+        _hasBacklog = false;
+        foreach (var shard in shards.All)
+        {
+            // In a shard that another node leads, each later commit would otherwise wake this broker for nothing.
+            shard.Compactor.ForgetBacklog();
+            shard.GroupRecords.ForgetIfUnread();
+        }
+
+        var outer = _run;
+        using var run = new MaintenanceRun(options, turn.Stopping);
+        try
+        {
+            _run = mayInterrupt ? run : null;
+            await DoWaitingAsync(run);
+        }
+        finally
+        {
+            _run = outer;
+            _endedAt = options.TimeProvider.GetTimestamp();
+        }
+
+        await MarkLogsAsync().WaitAsync(turn.Stopping);
+    }
+
+    private Duty? PickFrom(IEnumerable<Duty> waiting)
+    {
+        var running = _running.Select(one => (one.Duty, options.TimeProvider.GetElapsedTime(one.Begun)));
+        return Duties.next(Clock.Guard, turn.Interval, running, waiting).TryGet(out var duty) ? duty : null;
+    }
+
+    private async Task DoWaitingAsync(MaintenanceRun run)
+    {
+        while (PickFrom(run.Waiting) is { } duty)
+        {
+            run.Waiting.Remove(duty);
+            _running.Add((duty, options.TimeProvider.GetTimestamp()));
+            try
+            {
+                await DoAsync(run, duty);
+            }
+            finally
+            {
+                _running.RemoveAt(_running.Count - 1);
+            }
+        }
+    }
+
+    private async Task DoAsync(MaintenanceRun run, Duty duty)
+    {
+        var (timeout, stopping) = (options.StoreTimeout, turn.Stopping);
+        if (duty.IsFinishChanges)
+        {
+            await TryAsync(() => catalog.FinishUpgradeAsync(timeout));
             await TryAsync(async () =>
             {
                 await history.AbandonOverdueAsync();
-                await catalog.FinishRemovalsAsync(options.StoreTimeout);
-            }),
-            await TryAsync(() => TableHealth.NoteBacklogsAsync(catalog, shards, nodes, options)),
-        ];
-        foreach (var shard in shards.All)
+                await catalog.FinishRemovalsAsync(timeout);
+            });
+            await TryAsync(() => TableHealth.NoteBacklogsAsync(catalog, shards, nodes, options));
+        }
+        else if (duty.IsKeepHistory)
         {
-            shard.GroupRecords.ForgetIfUnread();
-            failures.Add(await TryAsync(() => DoAsync(shard, skipsKeys)));
+            await TryAsync(() => catalog.Replica.KeepHistoryAsync(stopping));
+            await TryAsync(() => schemas.Log?.Replica.KeepHistoryAsync(stopping) ?? Task.CompletedTask);
         }
 
-        failures.Add(await TryAsync(KeepHistoryAsync));
-        await MarkLogsAsync().WaitAsync(turn.Stopping);
-        return failures.Find(static failure => failure is not null);
+        foreach (var shard in shards.All.Where(shard => nodes.Keeps(shard.Index)))
+        {
+            await TryAsync(() => duty switch
+            {
+                { IsFinishChanges: true } => FinishChangesAsync(shard),
+                { IsExpireClients: true } => clients.ExpireAsync(shard),
+                { IsArchiveClients: true } => ArchiveAsync(shard),
+                { IsMoveObjects: true } => dataStore?.MoveAsync(shard, stopping) ?? Task.CompletedTask,
+                { IsKeepHistory: true } => shard.Replica.KeepHistoryAsync(stopping),
+                _ => run.CompactAsync(shard, duty),
+            });
+            await GiveWayAsync();
+        }
     }
 
     /// <summary>
-    /// Runs one part, so that its failure does not keep the others waiting. Returns the failure, or null. A log that
-    /// has failed for good ends the pass.
+    /// Runs one step, so that its failure does not keep the others waiting. A log that fails for good ends the run.
     /// </summary>
-    private async Task<ExceptionDispatchInfo?> TryAsync(Func<Task> part)
+    private async Task TryAsync(Func<Task> step)
     {
         try
         {
-            await part();
-            return null;
+            await step();
         }
         catch (Exception failure) when (!turn.Stopping.IsCancellationRequested && !Ended.IsCompleted)
         {
-            return ExceptionDispatchInfo.Capture(failure);
+            _failure ??= ExceptionDispatchInfo.Capture(failure);
         }
     }
 
-    /// <summary>Does the work of a shard if this node leads it. Other shards cost this broker no request.</summary>
-    private async Task DoAsync(ClusterShard shard, bool skipsKeys)
+    /// <summary>Also reads the shard's log, on which the later duties plan.</summary>
+    private async Task FinishChangesAsync(ClusterShard shard)
     {
-        if (!nodes.Keeps(shard.Index))
-        {
-            // Without this, each later commit would wake this broker for nothing.
-            shard.Compactor.ForgetBacklog();
-            return;
-        }
-
-        var timeout = options.StoreTimeout;
-        var failure = await TryAsync(() => shard.Replica.SubmitAsync(ShardCommand.ForgetExpired, Payload.None, timeout))
-            ?? await TryAsync(() => UnreadOffsets.ExpireAsync(shard, catalog.State, groups, options))
-            ?? await TryAsync(() => catalog.SpreadEpochAsync([shard], timeout))
-            ?? await TryAsync(() => ArchiveAsync(shard));
-        await CompactAsync(shard, skipsKeys);
-        await (dataStore?.MoveAsync(shard, turn.Stopping) ?? Task.CompletedTask);
-        failure?.Throw();
+        await shard.Replica.CatchUpAsync(options.StoreTimeout);
+        await catalog.SpreadEpochAsync([shard], options.StoreTimeout);
     }
 
     private async Task ArchiveAsync(ClusterShard shard)
@@ -157,35 +240,6 @@ internal sealed class Housekeeper(
         while (await shard.Archiver.ArchiveAsync(isMemoryShort: false, turn.Stopping) && rounds < MaxArchiveRounds)
         {
             rounds++;
-        }
-    }
-
-    /// <summary>
-    /// Runs one pass over a shard. Brokers behind one address agree by a claim in the log.
-    /// </summary>
-    private async Task CompactAsync(ClusterShard shard, bool skipsKeys)
-    {
-        var begun = options.TimeProvider.GetTimestamp();
-        var done = await shard.Compactor.PassAsync(skipsKeys, turn.Stopping);
-        if (done.Passes + done.PartitionsCut + done.ObjectsWritten + done.ObjectsDeleted > 0)
-        {
-            var elapsed = options.TimeProvider.GetElapsedTime(begun);
-            options.OnCompacted?.Invoke(
-                $"compacted {ClusterShard.LogName(shard.Index)} in {elapsed.TotalMilliseconds:F0} ms: {done.ChunksReplaced} chunks became {done.ChunksMade}, "
-                + $"{done.ReadBytes} bytes read with {done.Reads} requests, {done.WrittenBytes} written to {done.ObjectsWritten} objects, "
-                + $"{done.PartitionsCut} partitions cut by retention, {done.PartitionsCleaned} compacted by key ({done.RecordsRemoved} records removed), "
-                + $"{done.ObjectsDeleted} objects deleted");
-        }
-    }
-
-    /// <summary>Trims quiet logs after a restart, and saves the checkpoints that they lack.</summary>
-    private async Task KeepHistoryAsync()
-    {
-        await catalog.Replica.KeepHistoryAsync(turn.Stopping);
-        await (schemas.Log?.Replica.KeepHistoryAsync(turn.Stopping) ?? Task.CompletedTask);
-        foreach (var shard in nodes.KeptOf(shards.All))
-        {
-            await shard.Replica.KeepHistoryAsync(turn.Stopping);
         }
     }
 }

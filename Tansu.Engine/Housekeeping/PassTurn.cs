@@ -21,6 +21,7 @@ internal sealed class PassTurn(TimeSpan interval, CancellationToken stopping)
 
     private Task _last = Task.CompletedTask;
     private int _holders;
+    private int _users;
 
     public TimeSpan Interval => interval;
 
@@ -31,6 +32,9 @@ internal sealed class PassTurn(TimeSpan interval, CancellationToken stopping)
 
     /// <summary>Whether some work has the turn.</summary>
     public bool IsTaken => _holders > 0;
+
+    /// <summary>Whether other work waits for the turn.</summary>
+    public bool IsWanted => Volatile.Read(ref _users) > 1;
 
     /// <summary>
     /// The least time between the starts of two passes. The compaction of all shards may rest as long within one pass,
@@ -44,6 +48,7 @@ internal sealed class PassTurn(TimeSpan interval, CancellationToken stopping)
     public async Task<T> TakeAsync<T>(Func<Task<T>> work)
     {
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Interlocked.Increment(ref _users);
         try
         {
             await Interlocked.Exchange(ref _last, ended.Task);
@@ -55,6 +60,7 @@ internal sealed class PassTurn(TimeSpan interval, CancellationToken stopping)
         finally
         {
             _holders--;
+            Interlocked.Decrement(ref _users);
             ended.SetResult();
         }
     }

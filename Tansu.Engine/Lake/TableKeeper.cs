@@ -68,7 +68,7 @@ internal sealed class TableKeeper : IAsyncDisposable
     /// <summary>Begins turns. Stopping it abandons those under way, and the next writer repeats their work.</summary>
     public Job Job { get; }
 
-    /// <summary>Returns whether no turn may begin, because this store's newest records may be abandoned.</summary>
+    /// <summary>Returns whether no turn may begin: the newest records may be abandoned, or the clock wrong.</summary>
     public required Func<bool> IsPaused { get; init; }
 
     /// <summary>The command that tells the cluster of a node's lake, or that it has none.</summary>

@@ -30,16 +30,15 @@ public sealed partial class StandbyKeeper : IAuditedFollower
     public Task VerifyAsync(bool readsRecords, Action<long>? onRead) => TakeOverAsync(
         () => RetryAsync(() => Audit.VerifyAsync(readsRecords ? AuditDepth.Contents : AuditDepth.Inventory, onRead)));
 
-    Task<StandbySession> IAuditedFollower.CatchUpAsync() =>
-        PromptlyAsync(WhenCurrentAsync(static _ => Task.CompletedTask));
+    Task<StandbySession> IAuditedFollower.CatchUpAsync() => WhenCurrentAsync(static _ => Task.CompletedTask);
 
-    Task IAuditedFollower.RebaseAsync() => PromptlyAsync(WhenCurrentAsync(static session =>
+    Task IAuditedFollower.RebaseAsync() => WhenCurrentAsync(static session =>
     {
         session.Follower.WantBases();
         return Task.CompletedTask;
-    }));
+    });
 
-    Task IAuditedFollower.WithoutSessionAsync(Func<Task> work) => PromptlyAsync(_turn.TakeAsync(async () =>
+    Task IAuditedFollower.WithoutSessionAsync(Func<Task> work) => _turn.TakeAsync(async () =>
     {
         // A switchover or a fence still uses the session.
         if (!Moved.IsCompleted)
@@ -49,16 +48,7 @@ public sealed partial class StandbyKeeper : IAuditedFollower
         }
 
         return true;
-    }));
-
-    /// <summary>Keeps rounds from overlapping until a step that waits for the turn has ended.</summary>
-    private async Task<T> PromptlyAsync<T>(Task<T> step)
-    {
-        Interlocked.Increment(ref _auditSteps);
-        await step.Settled();
-        Interlocked.Decrement(ref _auditSteps);
-        return await step;
-    }
+    });
 
     private async Task<StandbyStatus?> ObserveOwnAsync()
     {

@@ -55,9 +55,6 @@ public sealed partial class StandbyKeeper
     /// <summary>The number of switches and erasures, during which this broker is the one that follows.</summary>
     private int _claims;
 
-    /// <summary>The number of the audit's steps that need the turn.</summary>
-    private int _auditSteps;
-
     internal StandbyKeeper(
         FollowedCluster cluster,
         StorePair stores,
@@ -86,6 +83,9 @@ public sealed partial class StandbyKeeper
     /// <summary>The state of the following.</summary>
     public StandbyStatus Status =>
         _ofOther ?? _progress.StatusAt(_following.NowMs, _session is { Follower.IsCopyingBase: true });
+
+    /// <summary>Guards the trims and sweeps.</summary>
+    internal WakeClock? Clock { get; init; }
 
     /// <summary>Completes when the broker has to leave its store.</summary>
     internal Task<StoreMove> Moved => _moved.Task;
@@ -275,7 +275,7 @@ public sealed partial class StandbyKeeper
             _progress.OnCut(session.Follower.Scope.Cut.CutMs);
         }
 
-        bool MayContinue() => _claims == 0 && _auditSteps == 0 && !Moved.IsCompleted && _links?.MayBeRelieved() != true
+        bool MayContinue() => _claims == 0 && !_turn.IsWanted && !Moved.IsCompleted && _links?.MayBeRelieved() != true
             && _options.TimeProvider.GetElapsedTime(begun) < MaxOverlap;
 
         void OnCut(long cutMs)
@@ -304,6 +304,11 @@ public sealed partial class StandbyKeeper
     /// </summary>
     private async Task<Pause> TidyAsync(CancellationToken stopping)
     {
+        if (Clock is { Guard.DoubtsClock: true })
+        {
+            return Pause.Of(Period);
+        }
+
         var begun = _options.TimeProvider.GetTimestamp();
         await (!_isFollowing || _progress.HasProblem || _users > 0 ? Task.CompletedTask : UseAsync(async () =>
         {

@@ -285,6 +285,15 @@ public sealed class TransactionCoordinator
     /// <summary>Counts the time for which transactions were open before this broker started.</summary>
     internal void Backdate() => _timer.Backdate(wokeAt: TimeSpan.MaxValue);
 
+    /// <summary>Counts a suspension that has ended, if the store's clock confirms it.</summary>
+    internal void CountSuspension()
+    {
+        if (_options.StoreClock?.FreezeSeenAt is { } resumedAt)
+        {
+            _timer.Backdate(_options.TimeProvider.GetElapsedTime(0, resumedAt));
+        }
+    }
+
     /// <summary>The replica of a shard.</summary>
     internal ShardReplica ReplicaOf(int shard) => _shards[shard];
 

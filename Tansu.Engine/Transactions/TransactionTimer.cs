@@ -59,11 +59,6 @@ internal sealed class TransactionTimer(
             first = ExceptionDispatchInfo.Capture(failure);
         }
 
-        if (options.StoreClock?.FreezeSeenAt is { } resumedAt)
-        {
-            Backdate(options.TimeProvider.GetElapsedTime(0, resumedAt));
-        }
-
         var now = Now;
         foreach (var (id, transaction) in TransactionWatchModule.overdue(now, options.IsLeaderOf, Learn(now)))
         {

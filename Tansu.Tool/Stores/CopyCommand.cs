@@ -129,6 +129,7 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
             output.Line($"  this replaces the copy as of {Moment(replacedMs)}");
         }
 
+        ShowExpired(plan.ExpiredTopics);
         if (await agreesAsync())
         {
             _copying.Start();
@@ -137,6 +138,19 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
             output.Line(
                 $"Created cluster {_clusterId}: {SizeOf(_copiedBytes)} copied "
                 + $"in {_copying.Elapsed.TotalSeconds:F1} s.");
+        }
+    }
+
+    private void ShowExpired(IReadOnlyList<string> topics)
+    {
+        const int MaxNames = 20;
+        if (topics.Count > 0)
+        {
+            var more = topics.Count > MaxNames ? $" and {topics.Count - MaxNames} more (see --json)" : "";
+            var names = string.Join(", ", topics.Take(MaxNames));
+            output.Line($"  these topics have records past their retention: {names}{more}");
+            output.Line("  the copy deletes those after ten minutes in service. To keep them, start it and run:");
+            output.Line("    tansu topic alter TOPIC... --config retention.ms=-1 --config retention.bytes=-1");
         }
     }
 
@@ -204,6 +218,13 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         json.WriteNumberOrNull("schemas", _plan?.Schemas);
         json.WriteNumberOrNull("bytes", _plan?.RecordBytes);
         json.WriteNumberOrNull("bytesToCopy", _plan?.BytesToCopy);
+        json.WriteStartArray("topicsPastRetention");
+        foreach (var topic in _plan?.ExpiredTopics ?? [])
+        {
+            json.WriteStringValue(topic);
+        }
+
+        json.WriteEndArray();
         json.WriteNumber("copiedBytes", _copiedBytes);
         json.WriteNumberOrNull("checkedBytes", _checkedBytes);
         json.WriteString("clusterId", _clusterId);

@@ -14,6 +14,7 @@ let tests =
         Nodes.tests
         NodeWatches.tests
         Calendars.tests
+        ClientGraces.tests
         Acls.tests
         Quotas.tests
         Patterns.tests

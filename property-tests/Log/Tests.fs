@@ -31,6 +31,7 @@ let tests =
         BackgroundJobs.tests
         Housekeepers.tests
         KeepingUp.tests
+        CleaningJobs.tests
         ReadingAhead.tests
         Slicing.tests
         Planning.tests

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Log;
@@ -16,12 +17,52 @@ internal sealed class ActiveSegments
 
     private readonly Dictionary<TopicPartition, ActiveSegment> _known = [];
 
-    /// <inheritdoc cref="PartitionNotes.ForgetRemoved"/>
-    public void ForgetRemoved(ShardState state) => _known.ForgetRemoved(state);
+    /// <summary>
+    /// Returns the active segment of each partition that can be read; null for one whose records may all be compacted.
+    /// </summary>
+    public async Task<Dictionary<TopicPartition, ActiveSegment?>> FindAsync(
+        CompactionScope scope, TopicPartition[] keys, Cleanups cleanup)
+    {
+        _known.ForgetRemoved(scope.State);
+        var found = new Dictionary<TopicPartition, ActiveSegment?>();
+        foreach (var group in keys.Chunk(scope.Options.ParallelReads))
+        {
+            var finding = Array.ConvertAll(group, key =>
+                FindAsync(scope, key, cleanup.Invoke(key.TopicId).Value, _known.GetValueOrDefault(key)));
+            await GiveWayUntilAsync(scope, Task.WhenAll(finding));
+            foreach (var (key, segment) in group.Zip(finding))
+            {
+                await scope.Guard.TryIntactAsync(key, async () => found.TryAdd(key, await segment));
+                if (found.GetValueOrDefault(key) is { } active)
+                {
+                    _known[key] = active;
+                }
+            }
+        }
 
-    /// <summary>Returns a partition's active segment; null if all records may be compacted.</summary>
+        return found;
+    }
+
+    private static async Task GiveWayUntilAsync(CompactionScope scope, Task reading)
+    {
+        try
+        {
+            while (!reading.IsCompleted)
+            {
+                await scope.WaitBrieflyAsync(reading);
+                await scope.GiveWayAsync();
+            }
+        }
+        finally
+        {
+            // The reads use the memory of the pass, so none may outlast a failure.
+            await reading.Settled();
+        }
+    }
+
     /// <exception cref="RecordFormatException">The partition's records are corrupt.</exception>
-    public async Task<ActiveSegment?> FindAsync(CompactionScope scope, TopicPartition key, Cleanup rules)
+    private static async Task<ActiveSegment?> FindAsync(
+        CompactionScope scope, TopicPartition key, Cleanup rules, ActiveSegment? known)
     {
         if (!rules.SegmentsSinceMs.TryGet(out var createdAtMs) || scope.Options.Disk is { IsShort: true })
         {
@@ -29,16 +70,16 @@ internal sealed class ActiveSegments
         }
 
         var (partition, nowMs) = (scope.PartitionOf(key), scope.NowMs);
-        var segment = SegmentRolls.resume(rules, partition, _known.GetValueOrDefault(key));
+        var segment = SegmentRolls.resume(rules, partition, known);
         if (segment.NextOffset < partition.HighWatermark)
         {
+            segment = SegmentRolls.skipRolled(rules, createdAtMs, nowMs, partition, segment);
             segment = await ReplayPagesAsync(scope, partition, segment);
             var merged = partition.Chunks.TakeWhile(static chunk => !chunk.Source.IsInlineEntry);
             segment = await ReplayAsync(scope, merged, segment);
-            await scope.GiveWayAsync();
         }
 
-        return _known[key] = SegmentRolls.rollIfDue(createdAtMs, nowMs, segment);
+        return SegmentRolls.rollIfDue(createdAtMs, nowMs, segment);
     }
 
     private static async Task<ActiveSegment> ReplayPagesAsync(

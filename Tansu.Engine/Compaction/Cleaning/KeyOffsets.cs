@@ -27,7 +27,10 @@ public sealed class KeyOffsets
     /// </summary>
     private const double MaxLoad = 0.9;
 
-    private readonly Slot[] _slots;
+    /// <summary>The largest map, which is one block of memory.</summary>
+    private const int MaxBytes = 2000 * 1024 * 1024;
+
+    private readonly Memory<byte> _memory;
 
     /// <summary>
     /// A random factor for each map. So clients cannot choose keys that share one place, where searches would be slow.
@@ -40,10 +43,17 @@ public sealed class KeyOffsets
     /// The budget is less than <see cref="LeastBudgetBytes"/>.
     /// </exception>
     public KeyOffsets(long budgetBytes)
+        : this(new byte[Math.Min(budgetBytes, MaxBytes)])
     {
-        ArgumentOutOfRangeException.ThrowIfLessThan(budgetBytes, LeastBudgetBytes);
-        _slots = new Slot[(int)Math.Min(budgetBytes / BytesPerSlot, Array.MaxLength)];
-        Capacity = (int)(_slots.Length * MaxLoad);
+    }
+
+    /// <summary>Makes an empty map in this memory, whatever its content.</summary>
+    internal KeyOffsets(Memory<byte> memory)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(memory.Length, LeastBudgetBytes);
+        _memory = memory;
+        Capacity = (int)(Slots.Length * MaxLoad);
+        Clear();
     }
 
     /// <summary>The most keys that fit.</summary>
@@ -51,6 +61,8 @@ public sealed class KeyOffsets
 
     /// <summary>Number of keys in the map.</summary>
     public int Count { get; private set; }
+
+    private Span<Slot> Slots => MemoryMarshal.Cast<byte, Slot>(_memory.Span);
 
     /// <summary>Adds a record's offset. The map keeps the largest offset of each key.</summary>
     /// <param name="key">The key, which may be empty.</param>
@@ -93,23 +105,30 @@ public sealed class KeyOffsets
     /// <summary>Removes all keys, but keeps the memory.</summary>
     public void Clear()
     {
-        Array.Clear(_slots);
+        _memory.Span.Clear();
         Count = 0;
     }
+
+    /// <summary>The memory in which this many keys fill half of the slots, unless the budget is less.</summary>
+    internal static int BytesFor(long keys, long budgetBytes) => (int)Math.Clamp(
+        (Math.Clamp(keys, 0, MaxBytes) + 1) * 2 * BytesPerSlot,
+        LeastBudgetBytes,
+        Math.Clamp(budgetBytes, LeastBudgetBytes, MaxBytes));
 
     /// <summary>Finds the slot with this hash, or the empty slot for it.</summary>
     private ref Slot Find(in KeyHash hash)
     {
-        var index = (int)Math.BigMul(hash.High * _multiplier, (ulong)_slots.Length, out _);
+        var slots = Slots;
+        var index = (int)Math.BigMul(hash.High * _multiplier, (ulong)slots.Length, out _);
         while (true)
         {
-            ref var slot = ref _slots[index];
+            ref var slot = ref slots[index];
             if (slot.IsEmpty || slot.Hash == hash)
             {
                 return ref slot;
             }
 
-            index = index + 1 == _slots.Length ? 0 : index + 1;
+            index = index + 1 == slots.Length ? 0 : index + 1;
         }
     }
 

@@ -27,8 +27,16 @@ internal sealed class Eraser(
     /// <summary>The start of the last complete erasure; null if that was another broker's.</summary>
     private DateTimeOffset? _erasedAt;
 
-    /// <summary>The limit of garbage collection and the last entry's time, as this broker first read them.</summary>
-    private (long CollectedBeforeMs, long TimeMs) _found;
+    /// <summary>The start of the last early erasure.</summary>
+    private DateTimeOffset _earlyAt = DateTimeOffset.MinValue;
+
+    /// <summary>Whether an erasure is rewriting objects, and may be letting other duties run.</summary>
+    private bool _isRewriting;
+
+    /// <summary>
+    /// The limit of garbage collection, the last run and the last entry, as this broker first read them.
+    /// </summary>
+    private (long CollectedBeforeMs, long RunMs, long EntryMs) _found;
 
     /// <summary>Whether an erasure has written entries since the log last got an erasure's date.</summary>
     private bool _isUndated;
@@ -40,45 +48,83 @@ internal sealed class Eraser(
     public void Begin(Published<ShardState> found, DateTimeOffset now)
     {
         _erasedAt = found.EntryNumber == 0 ? now : null;
-        _found = (found.State.ObjectsCollectedBeforeMs, found.TimeMs);
+        _found = (found.State.ObjectsCollectedBeforeMs, Duties.lastRunMs(0, found.State), found.TimeMs);
+    }
+
+    /// <summary>
+    /// The latest time by which garbage may be collected, in milliseconds since 1970. A collection within the period of
+    /// a pending erasure would tell the next broker that the erasure has run.
+    /// </summary>
+    public long CollectsAsOfMs(CompactionScope scope) =>
+        scope.Options is { CreatedAtMs: { } originMs, ErasePeriod: { } period } && IsPending(scope)
+            ? Duties.periodStartMs(originMs, period, scope.NowMs) - 1
+            : long.MaxValue;
+
+    /// <summary>Does the part of a pending erasure that needs no compaction by key, once in each period.</summary>
+    public async Task EraseEarlyAsync(CompactionScope scope)
+    {
+        if (MayBegin(scope) && _earlyAt.ToUnixTimeMilliseconds() <= CollectsAsOfMs(scope))
+        {
+            _earlyAt = scope.Now;
+            await EraseBytesAsync(scope, await ExpireAndMergeAsync(scope));
+        }
     }
 
     /// <summary>Erases once in each period, and reports an erasure that stays incomplete.</summary>
     public async Task EraseIfDueAsync(CompactionScope scope)
     {
-        var now = scope.Now;
-        if (scope.Options.ErasePeriod is not { } period
-            || !IsDue(scope.Options, period, now)
-            || (now - _triedAt < period / 8 && !HasGainedSpace(scope)))
+        if (scope.Options.ErasePeriod is { } period && MayBegin(scope))
         {
-            return;
-        }
-
-        if (scope.Claim.IsLost || scope.SkipsKeys)
-        {
-            // A collection within this period would tell the next broker that its erasure has run.
-            scope.CollectsAsOfMs = scope.Options.CreatedAtMs is { } originMs
-                ? Duties.periodStartMs(originMs, period, now.ToUnixTimeMilliseconds()) - 1
-                : long.MaxValue;
-            if (!scope.Claim.IsLost)
+            var now = scope.Now;
+            try
             {
-                await EraseAsync(scope, isRequested: false);
+                await EraseAndReportAsync(scope, period, now);
             }
+            finally
+            {
+                _triedAt = now;
+            }
+        }
+    }
 
-            return;
+    /// <summary>
+    /// Makes garbage of all objects with deleted records, and trims all entries with payloads. Writes nothing unless
+    /// something is due or was deleted. Returns whether it has reached all records that were deleted at its start.
+    /// </summary>
+    public async Task<bool> EraseAsync(CompactionScope scope)
+    {
+        var begun = scope.Now;
+        var isComplete = await ExpireAndMergeAsync(scope);
+        isComplete &= scope.MayExpire || scope.IsRequested;
+        isComplete &= await keys.CleanAllAsync(scope, scope.IsRequested || scope.Options.ErasesActiveSegments);
+        if (!await EraseBytesAsync(scope, isComplete))
+        {
+            return false;
         }
 
-        _triedAt = now;
+        _erasedAt = begun;
+        return true;
+    }
+
+    /// <summary>
+    /// Waits until the state has all entries that are in the log, by a command without events. The replica stores an
+    /// entry and counts its deletions before it publishes the state.
+    /// </summary>
+    private static Task<ShardReply> AwaitCommitsAsync(CompactionScope scope) =>
+        scope.SubmitAsync(ShardCommand.NewDeleteRecords([]));
+
+    private async Task EraseAndReportAsync(CompactionScope scope, TimeSpan period, DateTimeOffset now)
+    {
         var postponed = scope.Space.Postponed;
         var since = _shortage?.Since ?? now;
         _shortage = null;
-        if (await EraseAsync(scope, isRequested: false))
+        if (await EraseAsync(scope))
         {
             await DateAsync(scope);
             return;
         }
 
-        if (scope.Claim.IsLost)
+        if (scope.Claim.IsLost || !scope.MayExpire)
         {
             return;
         }
@@ -97,30 +143,42 @@ internal sealed class Eraser(
         }
     }
 
-    /// <summary>
-    /// Makes garbage of all objects with deleted records, and trims all entries with payloads. Writes nothing unless
-    /// something is due or was deleted. Returns whether it has reached all records that were deleted at its start.
-    /// </summary>
-    /// <param name="scope">The pass.</param>
-    /// <param name="isRequested">Whether an operator has asked for the erasure (<c>tansu erase</c>).</param>
-    public async Task<bool> EraseAsync(CompactionScope scope, bool isRequested)
+    private bool MayBegin(CompactionScope scope) => IsPending(scope) && !_isRewriting && !scope.Claim.IsLost;
+
+    /// <summary>Whether this period's erasure is running or still has to, and does not wait for a retry.</summary>
+    private bool IsPending(CompactionScope scope) => scope.Options.ErasePeriod is { } period
+        && IsDue(scope.Options, period, scope.Now)
+        && (scope.Now - _triedAt >= period / 8 || HasGainedSpace(scope));
+
+    private async Task<bool> ExpireAndMergeAsync(CompactionScope scope)
     {
-        var begun = scope.Now;
         await retention.ExpireAsync(scope, scope.Cleanups());
         var isComplete = await retention.ExpireInsideAsync(scope, isExact: true);
-        isComplete &= await merger.MoveFreshAsync(scope, () => scope.State);
-        isComplete &= await keys.CleanAllAsync(scope, isRequested || scope.Options.ErasesActiveSegments);
+        return await merger.MoveFreshAsync(scope, () => scope.State) && isComplete;
+    }
 
+    /// <summary>
+    /// Erases the records that are deleted by now. Returns whether this and the earlier steps are complete.
+    /// </summary>
+    private async Task<bool> EraseBytesAsync(CompactionScope scope, bool isComplete)
+    {
         var deletions = tally.Deletions;
         if (deletions != _erasedDeletions)
         {
             _isUndated = true;
-            isComplete &= await scope.Claim.TakeAsync() && await EraseDeletedAsync(scope);
+            _isRewriting = true;
+            try
+            {
+                isComplete &= await scope.Claim.TakeAsync() && await EraseDeletedAsync(scope);
+            }
+            finally
+            {
+                _isRewriting = false;
+            }
         }
 
         if (isComplete)
         {
-            _erasedAt = scope.SkipsKeys ? _erasedAt : begun;
             _erasedDeletions = deletions;
             _shortage = null;
             WaitsForSpace = false;
@@ -128,13 +186,6 @@ internal sealed class Eraser(
 
         return isComplete;
     }
-
-    /// <summary>
-    /// Waits until the state has all entries that are in the log, by a command without events. The replica stores an
-    /// entry and counts its deletions before it publishes the state.
-    /// </summary>
-    private static Task<ShardReply> AwaitCommitsAsync(CompactionScope scope) =>
-        scope.SubmitAsync(ShardCommand.NewDeleteRecords([]));
 
     private bool IsDue(CompactorOptions options, TimeSpan period, DateTimeOffset now)
     {
@@ -144,7 +195,7 @@ internal sealed class Eraser(
         }
 
         var erasedMs = _erasedAt?.ToUnixTimeMilliseconds()
-            ?? Duties.lastErasureMs(originMs, options.KeptMs, _found.CollectedBeforeMs, _found.TimeMs);
+            ?? Duties.lastErasureMs(originMs, options.KeptMs, _found.CollectedBeforeMs, _found.RunMs, _found.EntryMs);
         return erasedMs < Duties.periodStartMs(originMs, period, now.ToUnixTimeMilliseconds());
     }
 

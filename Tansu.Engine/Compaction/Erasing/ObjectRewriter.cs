@@ -133,7 +133,7 @@ internal sealed class ObjectRewriter(Merger merger, Shelves shelves, Pace pace)
             var pages = scope.Reader.Index.WalkAsync(partition.Pages, page => IsWanted(partition, page), scope.Token);
             await foreach (var page in pages)
             {
-                await scope.Guard.TryIntactAsync(key, () => rewriter.RewriteAsync(key, page, Copy, static () => 0));
+                await scope.Guard.TryIntactAsync(key, () => rewriter.RewriteAsync(key, page, Copy));
                 if (!await scope.Claim.TakeAsync())
                 {
                     return;

@@ -93,10 +93,13 @@ internal sealed class GarbageCollector(CompactionScope scope, CompactorOptions o
         return namedMs < beforeMs ? TryForbidAsync(beforeMs, keptMs) : Task.CompletedTask;
     }
 
-    /// <summary>Writes the entry that forbids new references, unless the history has become longer meanwhile.</summary>
+    /// <summary>
+    /// Writes the entry that forbids new references, unless the history has become longer or the clock doubtful.
+    /// </summary>
     private async Task<bool> TryForbidAsync(long beforeMs, long keptMs) =>
-        await scope.DestroyAsync(
-            () => options.KeptMs > keptMs ? null : ShardCommand.NewCollectObjects(beforeMs)) is not null;
+        await scope.DestroyAsync(() => options.KeptMs <= keptMs && Duties.allows(options.Guard(), Destroys.Garbage)
+            ? ShardCommand.NewCollectObjects(beforeMs)
+            : null) is not null;
 
     /// <summary>Deletes the objects that one state, after the collection, shows to be garbage or strays.</summary>
     private async Task DeleteAsync(List<string> garbage, List<string> strays, long beforeMs)

@@ -38,11 +38,12 @@ internal sealed class PageBatch(CompactionScope scope)
         var (writer, requests) = (_writer, _requests.ToList());
         _writer = null;
         _requests.Clear();
-        if (writer is { Length: > 0 })
+        if (writer is null || requests.Count == 0)
         {
-            await scope.PutPagesAsync(writer);
+            return true;
         }
 
-        return requests.Count == 0 || !(await scope.ReplaceAsync(requests)).Contains(false);
+        await scope.PutPagesAsync(writer);
+        return !(await scope.ReplaceAsync(requests, writer)).Contains(false);
     }
 }

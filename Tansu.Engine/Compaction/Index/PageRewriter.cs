@@ -10,12 +10,7 @@ internal sealed class PageRewriter(CompactionScope scope)
     /// <param name="partition">The page's partition.</param>
     /// <param name="page">The page of chunks, which the state or a branch has.</param>
     /// <param name="rewrite">Gives a chunk's records to the pass's writer; returns null if the chunk stays.</param>
-    /// <param name="markersRemovedBelow">Returns the offset below which the rewritten page has no markers.</param>
-    public async Task<bool> RewriteAsync(
-        TopicPartition partition,
-        IndexPage page,
-        Func<Chunk, Task<Chunk[]?>> rewrite,
-        Func<long> markersRemovedBelow)
+    public async Task<bool> RewriteAsync(TopicPartition partition, IndexPage page, Func<Chunk, Task<Chunk[]?>> rewrite)
     {
         var old = await scope.Reader.Index.ListAsync(page, scope.Token);
         var listed = new List<Chunk>();
@@ -41,7 +36,7 @@ internal sealed class PageRewriter(CompactionScope scope)
         batch.Writer.Drop(old);
         IndexPage[] pages = listed.Count > 0 ? [batch.Writer.Add(listed)] : [];
         var request = await batch.Writer.RequestAsync(
-            scope.Reader, partition, scope.State, page, pages, markersRemovedBelow(), scope.Token);
+            scope.Reader, partition, scope.State, page, pages, markersRemovedBelow: 0, scope.Token);
         return request is not null && await batch.StoreAsync(request);
     }
 }

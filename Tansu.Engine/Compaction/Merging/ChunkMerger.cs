@@ -10,9 +10,9 @@ namespace Tansu.Engine.Compaction;
 /// offset are left out; the others do not change.
 /// </summary>
 /// <param name="scope">Counts the work. Several jobs may share it.</param>
-/// <param name="loader">Reads for this job alone.</param>
+/// <param name="readBytes">The memory for the job's reads.</param>
 /// <param name="job">The job.</param>
-internal sealed class ChunkMerger(CompactionScope scope, ChunkLoader loader, MergeJob job)
+internal sealed class ChunkMerger(CompactionScope scope, long readBytes, MergeJob job)
 {
     private readonly SegmentWriter _writer =
         new(scope.Blobs, scope.Names, scope.Options.Limits) { NotBeforeMs = job.NotBeforeMs };
@@ -23,7 +23,8 @@ internal sealed class ChunkMerger(CompactionScope scope, ChunkLoader loader, Mer
     public async Task<MergedJob> WriteAsync()
     {
         using var memory = new ScratchMemory(scope.Memory);
-        var loaded = await LoadAsync(memory);
+        Chunk[] all = [.. job.Parts.SelectMany(static part => part.Chunks)];
+        var loaded = await scope.LoadAsync(all, memory, readBytes, scope.Token);
         var made = new Chunk[]?[job.Parts.Length];
         var large = LargeTopics();
         var first = 0;
@@ -47,25 +48,11 @@ internal sealed class ChunkMerger(CompactionScope scope, ChunkLoader loader, Mer
         return new MergedJob(made, _namedAtMs);
     }
 
-    private async Task<LoadedChunk[]> LoadAsync(ScratchMemory memory)
-    {
-        try
-        {
-            return await loader.LoadAsync([.. job.Parts.SelectMany(static part => part.Chunks)], memory, scope.Token);
-        }
-        finally
-        {
-            scope.Count(new CompactionCounts { Reads = loader.Reads, ReadBytes = loader.ReadBytes });
-        }
-    }
-
     private async Task PutAsync()
     {
         if (_writer.Length > 0)
         {
-            scope.Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = _writer.Length });
             _namedAtMs = Math.Min(_namedAtMs, _writer.NamedAtMs);
-            scope.Space.Count(_writer.Length);
             await scope.PutInTurnAsync(_writer);
         }
     }

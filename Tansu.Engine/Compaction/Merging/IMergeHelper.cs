@@ -8,4 +8,9 @@ public interface IMergeHelper
     /// empty result the pass does the job without that broker.
     /// </summary>
     Task<ReadOnlyMemory<byte>> MergeAsync(ReadOnlyMemory<byte> job);
+
+    /// <summary>
+    /// Does the same with <see cref="Compactor.HelpCleanAsync"/>, for a job with this many bytes of records.
+    /// </summary>
+    Task<ReadOnlyMemory<byte>> CleanAsync(ReadOnlyMemory<byte> job, long recordBytes);
 }

@@ -3,10 +3,17 @@ using Tansu.Adapters.Links;
 
 namespace Tansu.Engine.Compaction;
 
-/// <summary>Carries jobs of merging between linked brokers. A message is a shard's number, and then a job.</summary>
+/// <summary>
+/// Carries jobs of merging and of compaction by key between linked brokers. A message is a shard's number, and then a
+/// job.
+/// </summary>
 public static class MergeLinks
 {
-    private const string Service = "merge";
+    private const string Merging = "merge";
+    private const string Cleaning = "clean";
+
+    /// <summary>The rate below which a cleaning job times out. A peer's crash is noticed at once anyway.</summary>
+    private const double MinBytesPerSecond = 2e6;
 
     /// <summary>Lets this broker do jobs for the others.</summary>
     /// <param name="peers">The links.</param>
@@ -14,10 +21,14 @@ public static class MergeLinks
     /// <param name="stopping">Abandons the jobs.</param>
     public static void Serve(Peers peers, Func<int, Compactor?> compactorOf, CancellationToken stopping)
     {
-        peers.Serve(Service, async (_, message) =>
-            compactorOf(BinaryPrimitives.ReadInt32BigEndian(message.Span)) is { } compactor
-                ? await compactor.HelpAsync(message[sizeof(int)..], stopping)
-                : default);
+        Serve(Merging, (compactor, job) => compactor.HelpAsync(job, stopping));
+        Serve(Cleaning, (compactor, job) => compactor.HelpCleanAsync(job, stopping));
+
+        void Serve(string service, Func<Compactor, ReadOnlyMemory<byte>, Task<ReadOnlyMemory<byte>>> helpAsync) =>
+            peers.Serve(service, async (_, message) =>
+                compactorOf(BinaryPrimitives.ReadInt32BigEndian(message.Span)) is { } compactor
+                    ? await helpAsync(compactor, message[sizeof(int)..])
+                    : default);
     }
 
     /// <summary>The linked brokers that are well, as helpers for a shard. Each has this time for a job.</summary>
@@ -26,13 +37,21 @@ public static class MergeLinks
         return [.. peers.Well.Select(peer => new LinkedHelper(peers, peer, shard, timeout))];
     }
 
-    private sealed class LinkedHelper(Peers peers, Peer peer, int shard, TimeSpan timeout) : IMergeHelper
+    /// <summary>A record, so that the helpers of two lists are equal.</summary>
+    private sealed record LinkedHelper(Peers Peers, Peer Peer, int Shard, TimeSpan Timeout) : IMergeHelper
     {
-        public Task<ReadOnlyMemory<byte>> MergeAsync(ReadOnlyMemory<byte> job)
+        public Task<ReadOnlyMemory<byte>> MergeAsync(ReadOnlyMemory<byte> job) => CallAsync(Merging, job, Timeout);
+
+        // A broker of 0.7.0 would never respond.
+        public Task<ReadOnlyMemory<byte>> CleanAsync(ReadOnlyMemory<byte> job, long recordBytes) => Peer.Card.IsOlder
+            ? Task.FromResult(ReadOnlyMemory<byte>.Empty)
+            : CallAsync(Cleaning, job, Timeout + TimeSpan.FromSeconds(recordBytes / MinBytesPerSecond));
+
+        private Task<ReadOnlyMemory<byte>> CallAsync(string service, ReadOnlyMemory<byte> job, TimeSpan timeout)
         {
             byte[] message = [0, 0, 0, 0, .. job.Span];
-            BinaryPrimitives.WriteInt32BigEndian(message, shard);
-            return peers.CallAsync(peer, Service, message, timeout);
+            BinaryPrimitives.WriteInt32BigEndian(message, Shard);
+            return Peers.CallAsync(Peer, service, message, timeout);
         }
     }
 }

@@ -15,11 +15,17 @@ public sealed class MergeMemory(long limitBytes)
     private int _users;
     private long _heldBytes;
 
+    /// <summary>The part of the held bytes that compaction by key has.</summary>
+    private long _cleaningBytes;
+
     /// <summary>Completes at the next release; null unless a pass of this broker waits.</summary>
     private TaskCompletionSource? _released;
 
     /// <summary>The turns in which the jobs upload their segments.</summary>
     internal SegmentUploads Uploads { get; } = new();
+
+    /// <summary>The turns in which cleaning jobs use the CPU.</summary>
+    internal ProcessorTurn Processor { get; } = new();
 
     /// <summary>Returns the blocks that all jobs share. The caller ends its use with <see cref="Leave"/>.</summary>
     internal NativeBlocks Enter()
@@ -70,12 +76,13 @@ public sealed class MergeMemory(long limitBytes)
     }
 
     /// <summary>Gives back the bytes of a job.</summary>
-    internal void Release(long bytes)
+    internal void Release(long bytes, long ofCleaning = 0)
     {
         TaskCompletionSource? released;
         lock (_lock)
         {
             _heldBytes -= bytes;
+            _cleaningBytes -= ofCleaning;
             Invariant.Require(_heldBytes >= 0, "a job gives back only the memory that it has taken");
             (released, _released) = (_released, null);
         }
@@ -83,5 +90,25 @@ public sealed class MergeMemory(long limitBytes)
         released?.SetResult();
     }
 
-    private bool Fits(long bytes) => _heldBytes == 0 || _heldBytes + bytes <= limitBytes;
+    /// <summary>Takes the bytes for a job of compaction by key if they are free.</summary>
+    internal bool TryHoldForCleaning(long bytes)
+    {
+        lock (_lock)
+        {
+            if (_released is not null || (_heldBytes > 0 && _heldBytes + bytes > limitBytes))
+            {
+                return false;
+            }
+
+            _heldBytes += bytes;
+            _cleaningBytes += bytes;
+            return true;
+        }
+    }
+
+    /// <summary>Gives back the bytes of a job of compaction by key.</summary>
+    internal void ReleaseFromCleaning(long bytes) => Release(bytes, ofCleaning: bytes);
+
+    /// <summary>A cleaning job may take an hour, so one merge job always runs beside such jobs.</summary>
+    private bool Fits(long bytes) => _heldBytes == _cleaningBytes || _heldBytes + bytes <= limitBytes;
 }

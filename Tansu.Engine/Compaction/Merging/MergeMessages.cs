@@ -70,7 +70,8 @@ internal static class MergeMessages
         ? part.LogStartOffset > part.Chunks[0].BaseOffset
         : made[0].BaseOffset >= part.Chunks[0].BaseOffset && made[^1].LastOffset == part.Chunks[^1].LastOffset;
 
-    private static byte[] Encode<T>(long timeMs, T[] items, Action<KafkaWriter, T, ObjectTable> write)
+    /// <summary>Encodes a time and items, after the names of the objects that the items refer to.</summary>
+    public static byte[] Encode<T>(long timeMs, T[] items, Action<KafkaWriter, T, ObjectTable> write)
     {
         var objects = new ObjectTable();
         using var body = new KafkaWriter();
@@ -86,7 +87,7 @@ internal static class MergeMessages
         return writer.ToArray();
     }
 
-    private static void Write(KafkaWriter writer, Chunk[] chunks, ObjectTable objects)
+    public static void Write(KafkaWriter writer, Chunk[] chunks, ObjectTable objects)
     {
         writer.WriteCount(chunks.Length, compact: true);
         foreach (var chunk in chunks)
@@ -103,7 +104,7 @@ internal static class MergeMessages
         }
     }
 
-    private static string[] ReadNames(ref KafkaReader reader)
+    public static string[] ReadNames(ref KafkaReader reader)
     {
         var names = new string[reader.ReadArrayCount(compact: true, elementBytes: 1)];
         for (var index = 0; index < names.Length; index++)
@@ -114,7 +115,7 @@ internal static class MergeMessages
         return names;
     }
 
-    private static Chunk[] ReadChunks(ref KafkaReader reader, string[] names)
+    public static Chunk[] ReadChunks(ref KafkaReader reader, string[] names)
     {
         var chunks = new Chunk[reader.ReadArrayCount(compact: true, LeastChunkBytes)];
         for (var index = 0; index < chunks.Length; index++)

@@ -12,9 +12,6 @@ internal sealed class Merger(
     /// <summary>The most jobs whose segments are written, and whose commit is under way.</summary>
     private const int MostCommits = 8;
 
-    /// <summary>A job has this many times <see cref="CompactorOptions.ParallelReads"/> for small reads.</summary>
-    private const int SmallReadsPerRead = 4;
-
     private TimeSpan _lastJobTook;
 
     /// <summary>The memory for the reads of a job beside others. Three such jobs fill the usual memory.</summary>
@@ -211,12 +208,7 @@ internal sealed class Merger(
     {
         try
         {
-            var reads = options.ParallelReads * SmallReadsPerRead;
-            var loader = new ChunkLoader(scope.Log, scope.Blobs, scope.Reader, scope.Memory, reads, readBytes)
-            {
-                LargeReads = 2,
-            };
-            return await new ChunkMerger(scope, loader, job).WriteAsync();
+            return await new ChunkMerger(scope, readBytes, job).WriteAsync();
         }
         finally
         {

@@ -35,6 +35,9 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>Below format level 3, settings are checked again if a command has waited for this long.</summary>
     private const long FirstPatienceMs = 1000;
 
+    /// <summary>A job has this many times <see cref="CompactorOptions.ParallelReads"/> for small reads.</summary>
+    private const int SmallReadsPerRead = 4;
+
     private readonly Lock _lock = new();
     private readonly CompactedShard _shard;
     private readonly Func<Task>? _giveWay;
@@ -53,12 +56,14 @@ internal sealed class CompactionScope : IDisposable
         Memory = shard.Memory.Enter();
         Guard = new StepGuard(this);
         Space = new SpaceLimit(options);
-        Loader = new ChunkLoader(Log, Blobs, Reader, Memory, options.ParallelReads, options.MemoryBytes);
         Writer = new SegmentWriter(Blobs, Names, options.Limits);
     }
 
     /// <summary>Memory for records, which is reused during the pass.</summary>
     public NativeBlocks Memory { get; }
+
+    /// <summary>The budget of the jobs of all passes.</summary>
+    public MergeMemory MergeMemory => _shard.Memory;
 
     public ShardReplica Replica => _shard.Replica;
 
@@ -81,8 +86,6 @@ internal sealed class CompactionScope : IDisposable
 
     public SpaceLimit Space { get; }
 
-    public ChunkLoader Loader { get; }
-
     public SegmentWriter Writer { get; }
 
     /// <summary>Whether the gathered batches should be uploaded, since they wait in the heap.</summary>
@@ -103,8 +106,19 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>The time for which this pass may still rest between its jobs.</summary>
     public TimeSpan RestLeft { get; set; }
 
-    /// <summary>Whether this pass leaves out compaction by key.</summary>
-    public bool SkipsKeys { get; set; }
+    /// <summary>Whether the pass has found work, and so counts.</summary>
+    public bool HasWork { get; set; }
+
+    /// <summary>Whether a duty has begun.</summary>
+    public bool HasBegun { get; set; }
+
+    /// <summary>Whether a duty has failed, or has met a newer state. The others then wait for the next pass.</summary>
+    public bool HasEnded { get; set; }
+
+    /// <summary>
+    /// Whether an operator has asked for this erasure, which removes deleted keys even in a new copy.
+    /// </summary>
+    public bool IsRequested { get; set; }
 
     /// <summary>The latest time by which this pass collects garbage, in milliseconds since 1970.</summary>
     public long CollectsAsOfMs { get; set; } = long.MaxValue;
@@ -112,34 +126,68 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>The sum of the times that the jobs of this pass took.</summary>
     public TimeSpan Worked { get; set; }
 
-    /// <summary>
-    /// While replacements drop records: says whether the present settings allow that. Null while they only move them.
-    /// </summary>
-    public Func<bool>? MayDrop { get; set; }
+    /// <summary>Whether records may expire now.</summary>
+    public bool MayExpire => Duties.allows(Options.Guard(), Destroys.LiveData);
 
-    /// <summary>Frees the memory.</summary>
-    public void Dispose() => _shard.Memory.Leave();
+    /// <summary>Counts the pass, and frees its memory.</summary>
+    public void Dispose()
+    {
+        Count(new CompactionCounts { Passes = HasWork ? 1 : 0 });
+        _shard.Memory.Leave();
+    }
 
     public Partition PartitionOf(TopicPartition key) => Shard.partition(key, State);
 
-    /// <summary>The present settings of the topics, for a new plan.</summary>
-    public Cleanups Cleanups() => new(_shard.CleanupOf);
+    /// <summary>
+    /// The present settings of the topics, for a new plan. While nothing may expire they keep all records, which also
+    /// stops urgent work and plans that have begun.
+    /// </summary>
+    public Cleanups Cleanups() => new(topicId =>
+        !_shard.CleanupOf(topicId).TryGet(out var rules) ? FSharpValueOption<Cleanup>.ValueNone
+        : MayExpire ? rules
+        : IsRequested ? CleanupModule.withoutRetention(rules)
+        : CleanupModule.keepingAll(rules));
 
     /// <summary>The state without the chunks that expire too soon to be worth rewriting.</summary>
     public ShardState LastingState() => Options.NoGainWithin > TimeSpan.Zero
         ? ExpiryPlan.withoutExpiring(Cleanups(), NowMs, (long)Options.NoGainWithin.TotalMilliseconds, State)
         : State;
 
-    /// <summary>Lets more urgent compaction run, between the parts of a step that may take long.</summary>
+    /// <summary>Lets other duties run, between the parts of a step that may take long.</summary>
     public Task GiveWayAsync() => _giveWay?.Invoke() ?? Task.CompletedTask;
+
+    /// <summary>Waits for work, but only until other duties should be offered their turn.</summary>
+    public async Task WaitBrieflyAsync(Task work)
+    {
+        await work.WaitAsync(TimeSpan.FromMilliseconds(250), Options.TimeProvider, Token).Settled();
+        Token.ThrowIfCancellationRequested();
+    }
 
     /// <summary>Reads a chunk into this memory, or for null into an array of its own.</summary>
     /// <exception cref="RecordFormatException">The records are damaged.</exception>
     public async ValueTask<ReadOnlyMemory<byte>> LoadAsync(Chunk chunk, ScratchMemory? memory)
     {
-        var loaded = (await Loader.LoadAsync([chunk], memory, Token))[0];
+        var loaded = (await LoadAsync([chunk], memory, Options.MemoryBytes, Token))[0];
         ChunkLoader.Check(loaded);
         return loaded.Bytes;
+    }
+
+    /// <summary>
+    /// Reads chunks with requests of at most this many bytes together. Jobs may call this side by side.
+    /// </summary>
+    public async Task<LoadedChunk[]> LoadAsync(
+        Chunk[] chunks, ScratchMemory? memory, long readBytes, CancellationToken cancellationToken)
+    {
+        var reads = Options.ParallelReads * SmallReadsPerRead;
+        var loader = new ChunkLoader(Log, Blobs, Reader, Memory, reads, readBytes) { LargeReads = 2 };
+        try
+        {
+            return await loader.LoadAsync(chunks, memory, cancellationToken);
+        }
+        finally
+        {
+            Count(new CompactionCounts { Reads = loader.Reads, ReadBytes = loader.ReadBytes });
+        }
     }
 
     /// <summary>Adds to the counts of the pass.</summary>
@@ -167,31 +215,43 @@ internal sealed class CompactionScope : IDisposable
     }
 
     /// <summary>Uploads the segment of a job. Other jobs may go first, unless producers wait for merging.</summary>
-    public Task PutInTurnAsync(SegmentWriter writer) => Options.IsUrgent()
-        ? writer.PutAsync(Token).AsTask()
-        : _shard.Memory.Uploads.RunAsync(writer.Length, Options.TimeProvider, () => writer.PutAsync(Token));
+    public Task PutInTurnAsync(SegmentWriter writer)
+    {
+        Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = writer.Length });
+        Space.Count(writer.Length);
+        return Options.IsUrgent()
+            ? writer.PutAsync(Token).AsTask()
+            : _shard.Memory.Uploads.RunAsync(writer.Length, Options.TimeProvider, () => writer.PutAsync(Token));
+    }
 
     /// <summary>Uploads index pages, end to end, as one object.</summary>
     public ValueTask PutPagesAsync(PageWriter pages)
     {
+        if (pages.Length == 0)
+        {
+            return default;
+        }
+
         Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = pages.Length });
-        _namedAtMs = Math.Min(_namedAtMs, pages.NamedAtMs);
         return Blobs.PutAsync(pages.Name, Sequences.Of([.. pages.Contents]), Token);
     }
 
     /// <summary>
-    /// Asks the shard to replace chunks by those that were written since the last call. Returns for each request
-    /// whether the shard did so.
+    /// Asks the shard to replace chunks by new pages, and by the segments since the last call. Returns for each
+    /// request whether the shard did so.
     /// </summary>
-    public Task<bool[]> ReplaceAsync(List<ChunksToReplace> requests)
+    public Task<bool[]> ReplaceAsync(List<ChunksToReplace> requests, PageWriter pages)
     {
-        var namedAtMs = _namedAtMs;
+        var namedAtMs = Math.Min(_namedAtMs, pages.NamedAtMs);
         _namedAtMs = long.MaxValue;
         return ReplaceAsync(requests, namedAtMs);
     }
 
     /// <summary>Does the same for chunks in objects that were named at this time or later.</summary>
-    public async Task<bool[]> ReplaceAsync(List<ChunksToReplace> requests, long namedAtMs)
+    /// <param name="requests">The replacements.</param>
+    /// <param name="namedAtMs">The earliest time in the names of new objects, in milliseconds since 1970.</param>
+    /// <param name="droppedBy">The settings by which records were dropped; null if they were only moved.</param>
+    public async Task<bool[]> ReplaceAsync(List<ChunksToReplace> requests, long namedAtMs, Cleanups? droppedBy = null)
     {
         var movedBytes = requests.Sum(static request =>
             request.OldChunks.Sum(static chunk => chunk.Source.IsInlineEntry ? chunk.Length : 0L));
@@ -205,9 +265,10 @@ internal sealed class CompactionScope : IDisposable
         foreach (var part in requests.Chunk(PartitionsAtOnce))
         {
             var command = ShardCommand.NewReplaceChunks(part, namedAtMs);
-            var reply = MayDrop is { } mayDrop
-                ? await DestroyAsync(() => mayDrop() ? command : null)
-                : await SubmitAsync(command);
+            var topics = part.Select(static request => request.New.Partition.TopicId).Distinct();
+            var reply = droppedBy is null
+                ? await SubmitAsync(command)
+                : await DestroyAsync(() => topics.All(droppedBy.StillAllow) ? command : null);
             areMade.AddRange(((ShardReply.ReplacementsJudged?)reply)?.areMade ?? new bool[part.Length]);
         }
 

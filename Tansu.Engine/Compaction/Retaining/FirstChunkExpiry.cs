@@ -70,7 +70,8 @@ internal sealed class FirstChunkExpiry
 
         foreach (var group in due.Chunk(scope.Options.ParallelReads))
         {
-            var looks = Array.ConvertAll(group, one => LookAsync(scope, one.Partition, one.LimitMs, one.OverdueMs));
+            var looks = Array.ConvertAll(
+                group, one => LookAsync(scope.Reader, one.Partition, one.LimitMs, one.OverdueMs, scope.Token));
             foreach (var ((key, partition, limitMs, _), look) in group.Zip(looks))
             {
                 // Try an unreadable chunk again only after the slack.
@@ -119,18 +120,19 @@ internal sealed class FirstChunkExpiry
     /// Finds the first batch that has not expired, and returns its offset and timestamp. Batches without a timestamp go
     /// together with the next batch that has one.
     /// </summary>
-    /// <param name="scope">The pass.</param>
+    /// <param name="reader">The shard's reader.</param>
     /// <param name="partition">The partition.</param>
     /// <param name="limitMs">Timestamps before this one have expired.</param>
     /// <param name="overdueMs">A chunk is worth reading if its first timestamp is before this one.</param>
-    private static async Task<(long Offset, long TimestampMs)> LookAsync(
-        CompactionScope scope, Partition partition, long limitMs, long overdueMs)
+    /// <param name="token">Abandons the reads.</param>
+    public static async Task<(long Offset, long TimestampMs)> LookAsync(
+        RecordsReader reader, Partition partition, long limitMs, long overdueMs, CancellationToken token)
     {
-        var (reader, end) = (scope.Reader, partition.LogStartOffset);
+        var end = partition.LogStartOffset;
         var page = partition.Pages.IsEmpty
             ? null
-            : await reader.Index.DescendAsync(partition.Pages[0], end, scope.Token);
-        var chunks = page is null ? partition.Chunks : await reader.Index.ListAsync(page, scope.Token);
+            : await reader.Index.DescendAsync(partition.Pages[0], end, token);
+        var chunks = page is null ? partition.Chunks : await reader.Index.ListAsync(page, token);
         foreach (var chunk in chunks.Where(chunk => chunk.LastOffset >= end && chunk.MaxTimestampMs >= 0))
         {
             if (chunk.MaxTimestampMs < limitMs)
@@ -147,7 +149,7 @@ internal sealed class FirstChunkExpiry
             }
 
             using var lease = new RecordLease();
-            foreach (var (_, batch) in new RecordBatches(await reader.ReadChunkAsync(chunk, lease, scope.Token)))
+            foreach (var (_, batch) in new RecordBatches(await reader.ReadChunkAsync(chunk, lease, token)))
             {
                 if (batch.LastOffset >= end && batch.MaxTimestamp >= limitMs)
                 {

@@ -462,7 +462,11 @@ let private losses =
                     let grace = TimeSpan.FromMilliseconds(-1.0)
 
                     let options =
-                        CompactorOptions(Grace = grace, OnNotice = (fun text -> notices.Add text))
+                        CompactorOptions(
+                            Grace = grace,
+                            History = (fun () -> grace),
+                            OnNotice = (fun text -> notices.Add text)
+                        )
 
                     let compactor = compactorBy options rules one
 

@@ -74,6 +74,7 @@ type private Uploads(together: int) =
 let private helperBy (merge: ReadOnlyMemory<byte> -> Task<ReadOnlyMemory<byte>>) = {
     new IMergeHelper with
         member _.MergeAsync job = merge job
+        member _.CleanAsync(job, _) = merge job
 }
 
 /// Runs a pass with these helpers, and checks that it has moved all records and changed none.

@@ -129,6 +129,45 @@ let private forking =
         Expect.isMatch erased $"""(?s)Delete their stores.*{text "forkId" second} .*/second""" "erase names the fork"
         Expect.equal (onStores null 0 $"fork list {store}") "" "no fork is left"
 
+/// Waits until a broker has finished two more maintenance runs.
+let private awaitRuns (broker: RealBroker) =
+    for _ in 1..2 do
+        let before = Regex.Count(broker.Log, "compacted shard")
+
+        Waiting.until "a maintenance run" (fun () ->
+            write broker "busy" [ 0 ]
+            Regex.Count(broker.Log, "compacted shard") > before)
+
+let private pastRetention (command: string) =
+    testCase $"a {command} names the topics that are past their retention, and keeps their records across a restart"
+    <| fun () ->
+        use scratch = new Scratch()
+        let copy, often = $"{scratch.Path}/copy", [ "COMPACTION_INTERVAL", "100" ]
+        use source = startOn scratch scratch.Store often
+        let old = """{"partition":0,"value":"0","timestamp":1000}"""
+        tell source "topic create mixed --config retention.ms=-1" |> ignore
+        (Cats.cat source.Bootstrap old (words "produce mixed --json --keep-partitions")).Wait()
+        write source "mixed" [ 4 ]
+        write source "fresh" [ 0 ]
+        awaitRuns source
+        source.Kill()
+
+        // This broker has no time for maintenance, so the old record stays in its chunk.
+        use source = startOn scratch scratch.Store []
+        tell source "topic alter mixed --config retention.ms=1d" |> ignore
+        source.Kill()
+
+        let line = $"{command} {scratch.Path}/store {copy}"
+        Expect.stringContains (onStores null 0 $"{line} --dry-run") "past their retention: mixed\n" "the plan"
+        Expect.equal (text "topicsPastRetention.0" (json (onStores null 0 $"{line} --yes --json"))) "mixed" "JSON"
+
+        for _ in 1..2 do
+            use broker = startOn scratch copy often
+            awaitRuns broker
+            Expect.equal (read broker "mixed") [ 0; 4 ] "the records"
+            Expect.stringContains broker.Log "nothing expires for" "the log"
+            broker.Kill()
+
 let private resuming =
     testCase "a restore into S3 has users, ACLs and schemas, and goes on after a stop and a kill"
     <| fun () ->
@@ -232,4 +271,11 @@ let private resuming =
         Expect.stringContains (schema copy "anna" "show orders-value") "long" "the schema"
 
 let tests =
-    testList "copying" [ wrongUsage; wrongPlaces; Tier.all forking; Tier.all resuming ]
+    testList "copying" [
+        wrongUsage
+        wrongPlaces
+        Tier.all forking
+        Tier.all resuming
+        Tier.ci (pastRetention "restore")
+        Tier.all (pastRetention "fork")
+    ]
