@@ -210,12 +210,13 @@ let private scenarios: (string * (SleepingCluster -> Task<unit>)) list = [
     "an isolated broker beside an abandoned rack", isolation
 ]
 
-/// Runs scenarios. The arguments are a seed, and the names of the scenarios whose requests are printed.
+/// Runs scenarios. The arguments are a seed, and names. Named scenarios run alone, and print their requests.
 let private checkAll (scenarios: (string * (SleepingCluster -> Task<unit>)) list) (arguments: string list) =
     let seed = int arguments.Head
 
     let failures = [
-        for name, scenario in scenarios do
+        for name, scenario in
+            List.filter (fun (name, _) -> arguments.Tail.IsEmpty || List.contains name arguments) scenarios do
             let scheduler = Scheduler(Random seed, 20_000_000)
             let findings = Findings((fun () -> scheduler.Now), List.contains name arguments)
 
@@ -235,7 +236,7 @@ let private checkAll (scenarios: (string * (SleepingCluster -> Task<unit>)) list
 let command = "scale-to-zero"
 
 let check arguments =
-    checkAll (scenarios @ Waking.scenarios) arguments
+    checkAll (scenarios @ Waking.scenarios @ SleepingYear.shortScenarios) arguments
 
 let yearCommand = "sleeping-year"
 

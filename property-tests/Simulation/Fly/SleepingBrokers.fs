@@ -12,6 +12,7 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.CommandLine
+open Tansu.Lake.Storage
 
 /// The bucket and networks of a scripted scenario.
 type internal SleepingCluster(scheduler: Scheduler, findings: Findings, main: Process) =
@@ -19,7 +20,13 @@ type internal SleepingCluster(scheduler: Scheduler, findings: Findings, main: Pr
     member _.Findings = findings
     member _.Main = main
     member val Tcp = Tcp scheduler
-    member val Bucket = Bucket("s3://cluster", scheduler, ignore)
+    member val Bucket = Bucket("s3://cluster", scheduler, ignore) with get, set
+    member val Lake: Bucket option = None with get, set
+    member val LakeFaults = Faults.none with get, set
+
+    /// The options of the cluster that replace the brokers' defaults.
+    member val Tuned: (string * obj) list = [] with get, set
+
     member val Standby: Bucket option = None with get, set
     member val Wires = Wires(scheduler, findings, LinkFaults.none)
     member val Ports = Dictionary<string, LinkPort>()
@@ -112,6 +119,7 @@ type internal SleepingBroker(cluster: SleepingCluster, region: string) =
     let tuned () = [
         "Rack", box region
         "CacheBytes", box 100_000L
+        yield! cluster.Tuned
         if cluster.SharesAddress then
             "AdvertisedHost", box "proxy"
     ]
@@ -142,6 +150,12 @@ type internal SleepingBroker(cluster: SleepingCluster, region: string) =
         if cluster.HasLinks then
             stack.OpenLinks <- fun () -> port
 
+        for lake in Option.toList cluster.Lake do
+            stack.OpenLake <-
+                fun () ->
+                    let place = BucketPlace(lake, Line.Of(owner, (fun () -> cluster.LakeFaults)))
+                    new LakeConnection(new BucketLake(place, StoreOptions(TimeProvider = owner.Time)), null, owner.Time)
+
         scheduler.Spawn(owner, run) |> ignore
 
     member _.Number = number
@@ -156,7 +170,7 @@ type internal SleepingBroker(cluster: SleepingCluster, region: string) =
     member _.Kill() = kill false
 
     member _.Suspend() =
-        scheduler.Pause(owner, TimeSpan.FromDays 9.0, true)
+        scheduler.Pause(owner, TimeSpan.FromDays 90.0, true)
 
     /// Suspends the timers and the wall clock too. The wall clock is corrected ten seconds after the resume.
     member this.Freeze() =

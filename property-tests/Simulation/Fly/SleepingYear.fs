@@ -1,4 +1,5 @@
-/// A broker that wakes once a day keeps its deadlines, and its store, state and requests stay level.
+/// A broker that wakes once a day keeps its deadlines, loses nothing that a late application or a table needs, and its
+/// store, state and requests stay level.
 module internal Tansu.PropertyTests.Simulation.SleepingYear
 
 open System
@@ -6,6 +7,7 @@ open System.Collections.Generic
 open System.Text
 open System.Threading.Tasks
 open Expecto
+open Tansu.PropertyTests
 
 type Sleep =
     | Stopped
@@ -18,6 +20,12 @@ let private standbyErasureWakes = 7
 
 /// A running broker trims the metadata log only with its snapshots, and an entry leaves with the fourth.
 let private maxMetadataEntries = 4 * 256 + 16
+
+/// The wakes with other abandoned groups after which a group has expired, although no wake was long enough for that.
+let private expiryWakes = 18
+
+/// The late application and the lake are there on every tenth day, which is past all retention times.
+let private isVisitingDay day = day % 10 = 0
 
 let holds (bucket: Bucket) (text: string) =
     bucket.List ""
@@ -47,7 +55,7 @@ let private findMissed (cluster: SleepingCluster) (client: WakingClient) day =
     task {
         let! logStart = client.LogStartOffset "expiring"
         let! stable = client.LastStableOffset "open"
-        let! hasOld = client.HasOffset($"group-{day - 8}", "expiring")
+        let! hasOld = client.HasOffset($"group-{day - expiryWakes}", "expiring")
         let! hasRecent = client.HasOffset($"group-{max 0 (day - 6)}", "expiring")
 
         let keeps wakes bucket =
@@ -70,6 +78,45 @@ let private findMissed (cluster: SleepingCluster) (client: WakingClient) day =
         ]
     }
 
+/// The application that starts after the broker's maintenance. Returns what it has lost since its last start.
+let private visit (client: WakingClient) (producerIds: HashSet<int64>) day =
+    task {
+        let! hasOffset = client.HasOffset("late", "open")
+        let! producerId = client.Initialize "late"
+        do! client.Commit("late", "open")
+        producerIds.Add producerId |> ignore
+
+        return [
+            if day > 0 && not hasOffset then
+                "late offsets"
+            if producerIds.Count > 1 then
+                "late transactional id"
+        ]
+    }
+
+/// Writes a row a day, whose record expires within a day. Retention waits for the table for an hour more.
+let private writeRow (client: WakingClient) day =
+    task {
+        if day = 0 then
+            let configs = [
+                "tansu.lake", "iceberg"
+                "tansu.lake.schema", "none"
+                "tansu.lake.commit.ms", "1000"
+            ]
+
+            do! client.Create("table", ("retention.ms", "60000") :: ("tansu.lake.wait.ms", "3600000") :: configs)
+
+        do! client.Write("table", "key", "value")
+    }
+
+let private countRows (cluster: SleepingCluster) =
+    let place = BucketPlace(cluster.Lake.Value, Line.Of(null, (fun () -> Faults.none)))
+
+    let files =
+        new Tansu.Lake.Storage.BucketLake(place, Tansu.Adapters.Stores.StoreOptions(TimeProvider = cluster.Main.Time))
+
+    (TableRows.read files "table" Tansu.Lake.TableFormat.Iceberg).Length
+
 let private measure (cluster: SleepingCluster) =
     let snapshot = cluster.Bucket.List "shard-0/snapshots/" |> Seq.tryLast
 
@@ -81,34 +128,57 @@ let private measure (cluster: SleepingCluster) =
         "requests", cluster.Requests.Count
     ]
 
-/// Returns the measures whose peak is clearly higher in the last quarter. A state's 256 timelines fill up before that.
+/// Returns the measures that would grow by a quarter within a year, by their least-squares slope in the last quarter
+/// of the days. A state's 256 timelines fill up before that.
 let private findGrowing (days: Map<string, int> list) = [
-    let early, late = List.splitAt (days.Length * 3 / 4) days
-
     for name in days.Head.Keys do
-        let peak = List.map (Map.find name) >> List.max
+        let values =
+            List.skip (days.Length * 3 / 4) days |> List.map (Map.find name >> float)
 
-        if float (peak late) > 1.15 * float (peak early) then
+        let middle = float (values.Length - 1) / 2.0
+        let weights = List.init values.Length (fun day -> float day - middle)
+
+        let slope =
+            List.sum (List.map2 (*) weights values)
+            / List.sumBy (fun weight -> weight * weight) weights
+
+        if slope * 365.0 > 0.25 * List.average values then
             name
 ]
 
 /// Returns the missed deadlines and the growing measures.
 let live sleep days (awakeSeconds: float) (cluster: SleepingCluster) =
     task {
-        let missed, measures = HashSet<string>(), List()
+        let missed, measures, producerIds = HashSet<string>(), List(), HashSet()
         let mutable broker = SleepingBroker(cluster, "lhr")
 
         for day in 0 .. days - 1 do
             let client = WakingClient(cluster, broker)
             cluster.Requests.Clear()
+            cluster.LakeFaults <- if isVisitingDay day then Faults.none else Faults.away
 
             // The day's work precedes or follows maintenance in turns.
             do! cluster.Sleep(if day % 2 = 0 then 0.0 else awakeSeconds)
             do! work client day
+
+            if cluster.Lake.IsSome then
+                do! writeRow client day
+
             do! cluster.Sleep(if day % 2 = 0 then awakeSeconds else 1.0)
             let! today = findMissed cluster client day
             missed.UnionWith today
             measures.Add(measure cluster)
+
+            if isVisitingDay day then
+                let! lost = visit client producerIds day
+                missed.UnionWith lost
+
+                if cluster.Lake.IsSome then
+                    do! cluster.Sleep 70.0
+
+                    if countRows cluster <> day + 1 then
+                        missed.Add "rows" |> ignore
+
             cluster.Findings.Note $"day {day}: missed {today}, {measure cluster}"
             client.Close()
 
@@ -122,7 +192,7 @@ let live sleep days (awakeSeconds: float) (cluster: SleepingCluster) =
             if sleep = Suspended then
                 broker.Resume()
                 do! cluster.Sleep 10.0
-            else
+            elif day + 1 < days then
                 broker <- SleepingBroker(cluster, "lhr")
 
         return List.ofSeq missed, findGrowing (List.ofSeq measures)
@@ -135,6 +205,58 @@ let private year sleep hasStandby (cluster: SleepingCluster) =
 
         let! missed, growing = live sleep 365 10.0 cluster
         Expect.equal (missed @ growing) [] "missed deadlines and growing measures"
+    }
+
+let private withLake (cluster: SleepingCluster) =
+    cluster.Lake <- Some(Bucket("s3://lake", cluster.Scheduler, ignore))
+    cluster
+
+let private tableYear sleep cluster =
+    task {
+        let! missed, _ = live sleep 365 10.0 (withLake cluster)
+        Expect.equal missed [] "missed deadlines"
+    }
+
+/// The broker runs for longer than the table's wait while the lake is unavailable.
+let private withBrokenLake cluster =
+    task {
+        let! missed, _ = live Stopped 11 500.0 (withLake cluster)
+        Expect.contains missed "rows" "missed"
+    }
+
+let private withoutGrace (cluster: SleepingCluster) =
+    task {
+        cluster.Tuned <- [ "FollowsCalendar", false ]
+        let! missed, _ = live Stopped 11 10.0 cluster
+        Expect.containsAll missed [ "late offsets"; "late transactional id" ] "missed"
+    }
+
+/// Restores the cluster after some days, and starts the copy a month later.
+let private restoredAfter days (cluster: SleepingCluster) =
+    task {
+        let! _ = live Stopped days 10.0 cluster
+        do! RestoredCopy.make cluster
+        do! cluster.Sleep(30.0 * 24.0 * 3600.0)
+        return! RestoredCopy.serve cluster "expiring" $"group-{days - 1}"
+    }
+
+let private restored days cluster =
+    task {
+        let! minutes = restoredAfter days cluster
+        Expect.isTrue (minutes >= 10.0 && minutes < 17.0) $"the copy expires its records after {minutes} minutes"
+    }
+
+let private restoredWithoutGrace (cluster: SleepingCluster) =
+    task {
+        cluster.Tuned <- [ "FollowsCalendar", false ]
+        let! minutes = restoredAfter 3 cluster
+        Expect.isLessThan minutes 1.0 "the minutes in service without a loss"
+    }
+
+let private doubling _ =
+    task {
+        let days = [ for day in 0..364 -> Map [ "doubles", 365 + day; "stays", 1000 + day % 7 ] ]
+        Expect.equal (findGrowing days) [ "doubles" ] "growing"
     }
 
 let private withoutMaintenance (cluster: SleepingCluster) =
@@ -162,6 +284,17 @@ let scenarios: (string * (SleepingCluster -> Task<unit>)) list = [
     for name, sleep in [ "stops", Stopped; "kills", Killed; "suspensions", Suspended ] do
         $"a year of {name}", year sleep false
         $"a year of {name} with a standby", year sleep true
+        $"a year of {name} with a table", tableYear sleep
+    "a copy after a year", restored 365
     "control: wakes too short for maintenance", withoutMaintenance
     "control: a store that takes no snapshots", withoutSnapshots
+    "control: a store that doubles in a year", doubling
+    "control: a lake that fails while the broker runs", withBrokenLake
+]
+
+/// The scenarios that are short enough for the gate.
+let shortScenarios: (string * (SleepingCluster -> Task<unit>)) list = [
+    "a copy after three days", restored 3
+    "control: a copy that takes no notice of being new", restoredWithoutGrace
+    "control: a broker that takes no notice of its downtime", withoutGrace
 ]

@@ -224,6 +224,62 @@ let private interrupted (cluster: SleepingCluster) =
         Expect.isGreaterThan cluster.TransferredBytes keyedBytes "the interrupted erasure is repeated in its period"
     }
 
+/// Compaction by key takes a quarter of an hour, since it has little memory, and the store is slow for its objects.
+let private slowCompaction (cluster: SleepingCluster) =
+    task {
+        cluster.Tuned <- [ "CompactionMemoryBytes", 400_000L ]
+        let _, client = start cluster
+        do! client.Create("keyed", [ "cleanup.policy", "compact"; "segment.ms", "600000" ])
+
+        for number in 1..400 do
+            do! client.Write("keyed", string (number % 3), String('v', 100_000))
+
+        do! cluster.Sleep 400.0
+        let slow = set [ for found in cluster.Bucket.List "blobs/data/" -> found.Key ]
+        let reads = List()
+
+        cluster.OnRequest <-
+            fun key ->
+                if slow.Contains key then
+                    reads.Add cluster.Scheduler.Now
+                    Some { Faults.none with Delay = TimeSpan.FromSeconds 0.5 }
+                else
+                    None
+
+        do! client.Create("expiring", [ "retention.ms", "1000" ])
+
+        while reads.Count < 5 do
+            do! cluster.Sleep 1.0
+
+        do! client.Write("expiring", "key", "value")
+        do! cluster.Sleep 305.0
+        let! logStart = client.LogStartOffset "expiring"
+        Expect.equal logStart 1L "retention has run within an interval"
+        let count = reads.Count
+        do! cluster.Sleep 2000.0
+        Expect.isGreaterThan reads.Count (count + 10) "compaction by key was still running"
+        Expect.isGreaterThan (cluster.Scheduler.Now - Seq.last reads) (TimeSpan.FromSeconds 400.0) "it has ended"
+    }
+
+/// A broker that stays awake forgets the clients of before its start after ten minutes.
+let private longWake (cluster: SleepingCluster) =
+    task {
+        let first, client = start cluster
+        do! first.Produce false
+        do! client.Commit("group", "t")
+        do! first.Stop()
+        do! cluster.Sleep(30.0 * daySeconds)
+        let _, client = start cluster
+        do! cluster.Sleep 599.0
+        let! before = client.HasOffset("group", "t")
+        do! cluster.Sleep 310.0
+
+        let! after =
+            WakingClient(cluster, SleepingBroker(cluster, "lhr")).HasOffset("group", "t")
+
+        Expect.equal (before, after) (true, false) "the offset before ten minutes, and after the next run"
+    }
+
 /// Compares two days of hourly wakes with their row in sizing.md.
 let private hourlyBill (cluster: SleepingCluster) =
     task {
@@ -247,9 +303,9 @@ let private hourlyBill (cluster: SleepingCluster) =
         Expect.isLessThan (abs (counted - published)) 0.01 $"the difference from {counted} dollars"
     }
 
-let private tenDays sleep cluster =
+let private threeWeeks sleep cluster =
     task {
-        let! missed, _ = SleepingYear.live sleep 10 10.0 cluster
+        let! missed, _ = SleepingYear.live sleep 21 10.0 cluster
         Expect.equal missed [] "missed deadlines"
     }
 
@@ -267,7 +323,9 @@ let scenarios: (string * (SleepingCluster -> Task<unit>)) list = [
     "an unchanged compacted topic", unchangedTopic "1000"
     "an unchanged active segment", unchangedTopic "604800000"
     "interrupted erasures", interrupted
+    "retention beside a slow compaction by key", slowCompaction
+    "offsets after a long wake", longWake
     "the bill of hourly wakes", hourlyBill
-    "ten days of stops", tenDays SleepingYear.Stopped
-    "ten days of suspensions", tenDays SleepingYear.Suspended
+    "three weeks of stops", threeWeeks SleepingYear.Stopped
+    "three weeks of suspensions", threeWeeks SleepingYear.Suspended
 ]

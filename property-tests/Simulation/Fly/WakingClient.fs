@@ -65,6 +65,15 @@ type internal WakingClient(cluster: SleepingCluster, broker: SleepingBroker) =
     member _.Write(topic: string, key: string, value: string) =
         produce null topic (batchOf (RecordBatchBuilder()) key value)
 
+    /// Initializes a transactional producer, and returns its producer id.
+    member _.Initialize(id: string) =
+        task {
+            let request = Requests.initProducerId id (TimeSpan.FromMinutes 10.0) (-1L, -1s)
+            let! given = wire.Send<_, InitProducerIdResponse>(timeout, 4, request)
+            succeeds given
+            return given.ProducerId
+        }
+
     /// Leaves a transaction with one record open. Its timeout is ten minutes.
     member _.Abandon(topic: string, id: string) : Task =
         task {
