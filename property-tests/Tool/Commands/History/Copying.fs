@@ -152,7 +152,7 @@ let private pastRetention (command: string) =
         awaitRuns source
         source.Kill()
 
-        // This broker has no time for maintenance, so the old record stays in its chunk.
+        // The second broker has no time for maintenance, so the old record stays in its chunk.
         use source = startOn scratch scratch.Store []
         tell source "topic alter mixed --config retention.ms=1d" |> ignore
         source.Kill()
