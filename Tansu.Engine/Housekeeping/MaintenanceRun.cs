@@ -16,13 +16,14 @@ internal sealed class MaintenanceRun(CommonOptions options, CancellationToken st
     /// <summary>Does a duty of a shard's compactor.</summary>
     public async Task CompactAsync(ClusterShard shard, Duty duty)
     {
-        if (!_shards.ContainsKey(shard.Index))
+        if (!_shards.TryGetValue(shard.Index, out var known))
         {
-            _shards[shard.Index] = (shard.Compactor.BeginPass(stopping), TimeSpan.Zero);
+            known = (shard.Compactor.BeginPass(stopping), TimeSpan.Zero);
+            _shards[shard.Index] = known;
         }
 
         // A duty that interrupts another is part of that one's time.
-        var (scope, took) = _shards[shard.Index];
+        var (scope, took) = known;
         var begun = options.TimeProvider.GetTimestamp();
         await shard.Compactor.DoAsync(scope, duty);
         _shards[shard.Index] = (scope, took + options.TimeProvider.GetElapsedTime(begun));
