@@ -65,7 +65,11 @@ let filesOf world name =
 
 /// Changes a letter of a text, wherever the files of a store have it.
 let damage world name (text: string) =
-    for file in filesOf world name do
+    // A running broker may be writing a mark, whose temporary file vanishes.
+    let isLasting (file: string) =
+        Path.GetFileName(Path.GetDirectoryName file) <> "tmp"
+
+    for file in Array.filter isLasting (filesOf world name) do
         let bytes = File.ReadAllBytes file
 
         match MemoryExtensions.IndexOf(ReadOnlySpan bytes, ReadOnlySpan(Text.Encoding.ASCII.GetBytes text)) with
