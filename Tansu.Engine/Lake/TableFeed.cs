@@ -55,6 +55,15 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
         long[] next = [.. Enumerable.Range(0, ends.Length).Select(index => before.GetValueOrDefault(index))];
         var taken = 0L;
         var isMerging = false;
+        for (var index = 0; index < next.Length && before.Count == 0; index++)
+        {
+            // Note every log start, or a later commit would take the older offsets for missed ones.
+            if (partitionOf(index).State.LogStartOffset > 0)
+            {
+                next[index] = await records.ReadAsync(index, 0, ends[index], 0, TakeAsync, token);
+            }
+        }
+
         await ReadInTurnAsync(_first);
         if (writer.IsAcrossPartitions)
         {

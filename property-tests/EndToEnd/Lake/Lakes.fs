@@ -209,6 +209,23 @@ let private neverWritten =
             using (start false) (fun broker -> statusWhen broker.Process.Bootstrap "t" (is "lag" 0L) |> ignore)
             using (start true) expectMissed)
 
+/// The first commit is full before it reaches the last partition.
+let private oldTopic =
+    testCase "a new table of a large topic misses no offset that was deleted before it"
+    <| fun () ->
+        use scratch = new Scratch()
+
+        use broker =
+            new FlaggedBroker(words $"--storage-engine {scratch.Store} --lake-url file://{scratch.Path}/lake")
+
+        let bootstrap = broker.Process.Bootstrap
+        tool bootstrap "topic create t --partitions 12"
+        tool bootstrap "perf produce t --records 4000 --record-size 100000"
+        tool bootstrap "topic delete-records t --before 5 --execute"
+        tool bootstrap "config set --topic t tansu.lake=iceberg tansu.lake.commit.ms=1000"
+        let status = statusWhen bootstrap "t" (is "rows" 3940L)
+        Expect.equal (Running.number "missedOffsets" status) 0L "missed offsets"
+
 let private retention =
     testCase "retention waits for a table without a lake, up to the limit, and old records are filled in"
     <| fun () ->
@@ -523,6 +540,7 @@ let tests =
         retention
         downtime
         neverWritten
+        Tier.all oldTopic
         bucket
         behind
         moved
