@@ -34,13 +34,13 @@ module Uptime =
     /// lasting lead may be the fault of the store.
     let private maxLead = TimeSpan.FromMinutes 1.0
 
-    /// The uptime at the start.
+    /// The uptime at the start. A lead from the start on counts as lasting, or short wakes would never expire anything.
     let start (now: TimeSpan) (wallClockMs: int64) : Uptime = {
         ReadAt = now
         ReadAtMs = wallClockMs
         Total = TimeSpan.Zero
         SinceWake = TimeSpan.Zero
-        Leading = ValueNone
+        Leading = ValueSome maxLead
         Suspensions = 0
     }
 
