@@ -144,6 +144,18 @@ module Cleanup =
     /// The same rules for a time in which no record may be deleted or compacted.
     let keepingAll (cleanup: Cleanup) = { cleanup with KeptFrom = ValueSome [||] }
 
+    /// The rules of a new copy whose disk is filling up. Size limits apply, and so does a retention shorter than the
+    /// grace, by which an operator can free space. Older records of other topics stay.
+    let makingRoom (graceMs: int64) (cleanup: Cleanup) = {
+        cleanup with
+            Compacts = false
+            RetentionMs =
+                if cleanup.RetentionMs <= graceMs then
+                    cleanup.RetentionMs
+                else
+                    -1L
+    }
+
     /// The same rules without retention.
     let withoutRetention (cleanup: Cleanup) = { cleanup with Deletes = false }
 

@@ -79,7 +79,7 @@ public sealed class Compactor
         OnLogRead();
     }
 
-    /// <summary>Counts of all passes, and of jobs for other brokers.</summary>
+    /// <summary>Counts of all passes that have ended or run long, and of jobs for other brokers.</summary>
     public CompactionCounts Counts { get; private set; }
 
     /// <summary>Whether the last run postponed merging or compaction until retained space is released.</summary>
@@ -220,11 +220,10 @@ public sealed class Compactor
     /// <summary>Begins a pass, whose duties the caller runs. The caller disposes the result.</summary>
     internal CompactionScope BeginPass(CancellationToken cancellationToken, Action<CompactionCounts>? onCounted = null)
     {
-        return new CompactionScope(_shard, _options, GiveWay, Count, cancellationToken);
+        return new CompactionScope(_shard, _options, GiveWay, onCounted, cancellationToken) { OnPublished = Count };
 
         void Count(CompactionCounts more)
         {
-            onCounted?.Invoke(more);
             lock (_counting)
             {
                 Counts += more;
@@ -317,7 +316,7 @@ public sealed class Compactor
         var (now, lastEntry) = (_options.TimeProvider.GetUtcNow(), _shard.Replica.Current.EntryNumber);
         _tally.Begin(lastEntry);
         _trimmer.TrimsSince = now;
-        _eraser.Begin(_shard.Replica.Current, now);
+        _eraser.Begin(_shard.Replica.Current, _options.CreatedAtMs ?? 0, now);
     }
 
     private async Task<CompactionCounts> InScopeAsync(

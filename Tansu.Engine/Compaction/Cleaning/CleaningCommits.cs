@@ -1,4 +1,3 @@
-using Tansu.Adapters.Threads;
 using Tansu.Domain;
 
 namespace Tansu.Engine.Compaction;

@@ -79,6 +79,7 @@ internal sealed class CleaningQueue(
             if (clock.GetElapsedTime(toldAt) >= ProgressInterval)
             {
                 toldAt = clock.GetTimestamp();
+                scope.Publish();
                 scope.Options.OnProgress?.Invoke(
                     $"compacting {scope.Log.Name} by key: {_waiting.Count} of {keys.Length} partitions are waiting");
             }

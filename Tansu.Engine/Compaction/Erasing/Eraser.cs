@@ -45,10 +45,10 @@ internal sealed class Eraser(
     public bool WaitsForSpace { get; private set; }
 
     /// <summary>Begins with the state that the replica has read first.</summary>
-    public void Begin(Published<ShardState> found, DateTimeOffset now)
+    public void Begin(Published<ShardState> found, long originMs, DateTimeOffset now)
     {
         _erasedAt = found.EntryNumber == 0 ? now : null;
-        _found = (found.State.ObjectsCollectedBeforeMs, Duties.lastRunMs(0, found.State), found.TimeMs);
+        _found = (found.State.ObjectsCollectedBeforeMs, Duties.lastRunMs(originMs, found.State), found.TimeMs);
     }
 
     /// <summary>

@@ -42,6 +42,7 @@ internal sealed class CompactionScope : IDisposable
     private readonly CompactedShard _shard;
     private readonly Func<Task>? _giveWay;
     private readonly Action<CompactionCounts>? _onCounted;
+    private CompactionCounts _unpublished;
     private long _namedAtMs = long.MaxValue;
     private long _movedBytes;
 
@@ -58,6 +59,9 @@ internal sealed class CompactionScope : IDisposable
         Space = new SpaceLimit(options);
         Writer = new SegmentWriter(Blobs, Names, options.Limits);
     }
+
+    /// <summary>Adds counts to the metrics.</summary>
+    public required Action<CompactionCounts> OnPublished { get; init; }
 
     /// <summary>Memory for records, which is reused during the pass.</summary>
     public NativeBlocks Memory { get; }
@@ -133,7 +137,18 @@ internal sealed class CompactionScope : IDisposable
     public void Dispose()
     {
         Count(new CompactionCounts { Passes = HasWork ? 1 : 0 });
+        Publish();
         _shard.Memory.Leave();
+    }
+
+    /// <summary>Shows the counts so far in the metrics. Only a long pass does so before its end.</summary>
+    public void Publish()
+    {
+        lock (_lock)
+        {
+            OnPublished(_unpublished);
+            _unpublished = default;
+        }
     }
 
     public Partition PartitionOf(TopicPartition key) => Shard.partition(key, State);
@@ -146,6 +161,8 @@ internal sealed class CompactionScope : IDisposable
         !_shard.CleanupOf(topicId).TryGet(out var rules) ? FSharpValueOption<Cleanup>.ValueNone
         : MayExpire ? rules
         : IsRequested ? CleanupModule.withoutRetention(rules)
+        : Options.Disk is { IsShort: true }
+            ? CleanupModule.makingRoom((long)UptimeModule.Grace.TotalMilliseconds, rules)
         : CleanupModule.keepingAll(rules));
 
     /// <summary>The state without the chunks that expire too soon to be worth rewriting.</summary>
@@ -196,6 +213,7 @@ internal sealed class CompactionScope : IDisposable
         lock (_lock)
         {
             Counts += more;
+            _unpublished += more;
             _onCounted?.Invoke(more);
         }
     }

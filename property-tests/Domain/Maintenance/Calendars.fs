@@ -60,6 +60,15 @@ let tests =
                 (without [ Duty.ExpireClients; Duty.Retention; Duty.RetentionInChunks; Duty.Compaction ])
                 "copy"
 
+        testCase "a new copy with a full disk applies only size limits and short retentions"
+        <| fun () ->
+            let limits (configs: (string * string) list) =
+                let rules = Cleanup.makingRoom 600_000L (Cleanup.ofConfigs (Map configs))
+                rules.RetentionMs, rules.RetentionBytes, rules.Compacts
+
+            Expect.equal (limits [ "retention.bytes", "5"; "cleanup.policy", "compact,delete" ]) (-1L, 5L, false) "size"
+            Expect.equal (limits [ "retention.ms", "600000" ]) (600_000L, -1L, false) "a short retention"
+
         testCase "compaction by key gives way after a second, but not to itself or during merging"
         <| fun () ->
             Expect.isEmpty (picked settled [ Duty.Compaction, 0.9 ]) "within its time"
@@ -98,8 +107,9 @@ let tests =
 
             let leading seconds = seconds, (1.0, 1.0, 61.0)
             Expect.isFalse (doubts [ 5, (1.0, 1.0, 60.0) ]) "a small lead"
-            Expect.isTrue (doubts [ leading 30; 1, (9000.0, 9000.0, 61.0); leading 30 ]) "across a suspension"
-            Expect.isFalse (doubts [ leading 61 ]) "a lasting lead"
+            Expect.isTrue (doubts [ awake 1; leading 30; 1, (9000.0, 9000.0, 61.0); leading 30 ]) "across a suspension"
+            Expect.isFalse (doubts [ awake 1; leading 61 ]) "a lasting lead"
+            Expect.isFalse (doubts [ leading 1 ]) "a lead from the start on"
             Expect.isFalse (doubts [ leading 5; awake 1 ]) "corrected"
 
         testCase "a run is overdue one interval after the last claim, or after the cluster's creation"
