@@ -18,7 +18,9 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
 
     private const string Cluster = Prefix + "cluster";
     private const string Source = Prefix + "source.";
-    private const string Served = Prefix + "copy.served";
+
+    /// <summary>A standby gets it too. Under <see cref="Prefix"/>, it would hide an emptied standby.</summary>
+    private const string Served = "holds/copy-served";
     private const int MaxClusterBytes = 1024 * 1024;
 
     /// <summary>The names of the marks of these logs and of the cluster object.</summary>

@@ -70,6 +70,7 @@ public sealed class Cluster : IAsyncDisposable
         _calendar = new(identity.CreatedAtMs, options.PassInterval, claimLease, options.ErasePeriod);
         _savesFinalSnapshots = store.Limits.SnapshotMinEntryBytes > 0;
         _newCopy = logs.NewCopy;
+        _newCopy?.FindStandby = () => Standby?.Store;
         _roomProbe = new RoomProbe(store.FirstBlobs, ClusterShard.LogName(0), logs.ReplicaOptions);
         _nodeListeners = new NodeListeners(Self.Id, options.FurtherListeners);
         if (store.Limits.IsShared)

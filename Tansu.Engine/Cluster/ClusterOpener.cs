@@ -183,10 +183,11 @@ internal static class ClusterOpener
             opened, options.ProducerIdBlockSize, options.ProducerIdExpirationMs, options.TimeProvider);
         var backlogs = new BacklogClock(opened, shards, options);
         NewCopy? newCopy = null;
-        if (options.FollowsCalendar && identity.CopyOf.Length > 0 && store.Marks is { } marks)
+        if (options.FollowsCalendar && identity.CopyOf.Length > 0)
         {
+            var marks = new StoreMarks(store.FirstBlobs, null);
             newCopy = await options.Patience.RunAsync(
-                () => NewCopy.OpenAsync(new(marks, null), isNewCopy, shardOpener.Clock, options, cancellationToken),
+                () => NewCopy.OpenAsync(marks, isNewCopy, shardOpener.Clock, options, cancellationToken),
                 cancellationToken);
         }
 

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Background;
 
@@ -10,11 +11,16 @@ namespace Tansu.Engine.Restoring;
 /// </summary>
 internal sealed class NewCopy(StoreMarks marks, WakeClock clock, CommonOptions options)
 {
-    private static readonly Pause Interval = Pause.Of(TimeSpan.FromSeconds(5));
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
 
+    /// <summary>The standby that has the count, and the time of the last update.</summary>
+    private (IStore? Standby, TimeSpan At) _written;
     private bool _hasEnded;
 
-    public Job Job => field ??= new("new copy", CountAsync) { FirstPause = Interval };
+    /// <summary>Returns the standby if this broker has it open. The count must survive a switchover.</summary>
+    public Func<IStore?> FindStandby { get; set; } = static () => null;
+
+    public Job Job => field ??= new("new copy", CountAsync);
 
     /// <summary>
     /// Gives the clock the count so far; null if the copy is no longer new. Call it before registering.
@@ -46,19 +52,38 @@ internal sealed class NewCopy(StoreMarks marks, WakeClock clock, CommonOptions o
 
     private async Task<Pause> CountAsync(CancellationToken stopping)
     {
+        var (standby, awake) = (FindStandby(), clock.Read().Total);
         if (clock.Guard.IsNewCopy)
         {
-            await marks.WriteServedAsync(clock.ServedBefore + clock.Read().Total, stopping);
-            return Interval;
+            if (standby != _written.Standby || awake - _written.At >= Interval)
+            {
+                await UpdateAsync(standby, one => one.WriteServedAsync(clock.ServedBefore + awake, stopping));
+                _written = (standby, awake);
+            }
+
+            return Pause.Of(Interval / 10);
         }
 
         if (!_hasEnded)
         {
-            await marks.DeleteServedAsync(stopping);
+            await UpdateAsync(standby, one => one.DeleteServedAsync(stopping).AsTask());
             _hasEnded = true;
             options.OnCompacted?.Invoke("This copy has served for ten minutes, so retention and compaction resume");
         }
 
         return Pause.UntilWoken;
+    }
+
+    private async Task UpdateAsync(IStore? standby, Func<StoreMarks, Task> update)
+    {
+        await update(marks);
+
+        // The standby's own jobs report its failures.
+        if (standby is not null)
+        {
+            await UpdateStandbyAsync(standby).Settled();
+        }
+
+        async Task UpdateStandbyAsync(IStore other) => await update(new StoreMarks(other.FirstBlobs, null));
     }
 }

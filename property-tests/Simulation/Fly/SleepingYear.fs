@@ -246,6 +246,25 @@ let private restored days cluster =
         Expect.isTrue (minutes >= 10.0 && minutes < 17.0) $"the copy expires its records after {minutes} minutes"
     }
 
+/// The standby of a new copy knows that the copy is new, in case it takes over.
+let private restoredWithStandby (cluster: SleepingCluster) =
+    task {
+        let! _ = live Stopped 3 10.0 cluster
+        do! RestoredCopy.make cluster
+        cluster.Standby <- Some(Bucket("s3://standby", cluster.Scheduler, ignore))
+        SleepingBroker(cluster, "lhr") |> ignore
+
+        let counts () = [
+            for bucket in [ cluster.Bucket; cluster.Standby.Value ] ->
+                Seq.length (bucket.List "blobs/holds/copy-served")
+        ]
+
+        do! cluster.Sleep 4.0
+        Expect.equal (counts ()) [ 1; 1 ] "the marks at first"
+        do! cluster.Sleep 600.0
+        Expect.equal (counts ()) [ 0; 0 ] "the marks after ten minutes"
+    }
+
 let private restoredWithoutGrace (cluster: SleepingCluster) =
     task {
         cluster.Tuned <- [ "FollowsCalendar", false ]
@@ -295,6 +314,7 @@ let scenarios: (string * (SleepingCluster -> Task<unit>)) list = [
 /// The scenarios that are short enough for the gate.
 let shortScenarios: (string * (SleepingCluster -> Task<unit>)) list = [
     "a copy after three days", restored 3
+    "a copy with a standby", restoredWithStandby
     "control: a copy that takes no notice of being new", restoredWithoutGrace
     "control: a broker that takes no notice of its downtime", withoutGrace
 ]
