@@ -61,6 +61,9 @@ let private offsetsRetention =
     let check (rig: Rig) =
         task {
             let! node = startIn rig [ flag; "3"; "--compaction-interval"; "5000" ]
+
+            // An offset with the time of the start itself would count as one from before the start.
+            do! rig.Sleep(seconds 1.0)
             let! _ = node.Do(fun desk -> desk.Create("t", 1, []))
             let! _ = commit node (commitRequest "g" "t" [ 0, 7L ])
             do! rig.Sleep(seconds 170.0)

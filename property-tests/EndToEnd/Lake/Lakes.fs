@@ -220,7 +220,11 @@ let private oldTopic =
 
         let bootstrap = broker.Process.Bootstrap
         tool bootstrap "topic create t --partitions 12"
-        tool bootstrap "perf produce t --records 4000 --record-size 100000"
+
+        let filling =
+            words $"perf produce t --records 4000 --record-size 100000 -b {bootstrap}"
+
+        Expect.equal (RealBroker.run scratch.Path [] filling).Result.exitCode 0 "the records are written"
         tool bootstrap "topic delete-records t --before 5 --execute"
         tool bootstrap "config set --topic t tansu.lake=iceberg tansu.lake.commit.ms=1000"
         let status = statusWhen bootstrap "t" (is "rows" 3940L)
