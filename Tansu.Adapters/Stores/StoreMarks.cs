@@ -48,18 +48,12 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
         };
 
     /// <summary>Reads the entry that a log has reached; null if the log has no mark.</summary>
-    public async Task<long?> ReadEndAsync(string logName, CancellationToken cancellationToken) =>
-        await ReadAsync(Prefix + logName, sizeof(long), cancellationToken) is { } content
-            ? BinaryPrimitives.ReadInt64LittleEndian(content)
-            : null;
+    public Task<long?> ReadEndAsync(string logName, CancellationToken cancellationToken) =>
+        ReadNumberAsync(Prefix + logName, cancellationToken);
 
     /// <summary>Notes that a log has reached an entry, which must be durable.</summary>
-    public Task WriteEndAsync(string logName, long end, CancellationToken cancellationToken)
-    {
-        var content = new byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64LittleEndian(content, end);
-        return WriteAsync(Prefix + logName, content, cancellationToken);
-    }
+    public Task WriteEndAsync(string logName, long end, CancellationToken cancellationToken) =>
+        WriteNumberAsync(Prefix + logName, end, cancellationToken);
 
     /// <summary>Reads an entry that a log of a backup's source has had, with its time; null if none is noted.</summary>
     public async Task<(long Entry, long TimeMs)?> ReadSourceAsync(
@@ -80,17 +74,11 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
 
     /// <summary>Reads the time for which a new copy has been in service; null if the cluster is no new copy.</summary>
     public async Task<TimeSpan?> ReadServedAsync(CancellationToken cancellationToken) =>
-        await ReadAsync(Served, sizeof(long), cancellationToken) is { } content
-            ? TimeSpan.FromMilliseconds(BinaryPrimitives.ReadInt64LittleEndian(content))
-            : null;
+        await ReadNumberAsync(Served, cancellationToken) is { } ms ? TimeSpan.FromMilliseconds(ms) : null;
 
     /// <summary>Notes the time for which a new copy has been in service. Versions before 0.8.0 ignore it.</summary>
-    public Task WriteServedAsync(TimeSpan served, CancellationToken cancellationToken)
-    {
-        var content = new byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64LittleEndian(content, (long)served.TotalMilliseconds);
-        return WriteAsync(Served, content, cancellationToken);
-    }
+    public Task WriteServedAsync(TimeSpan served, CancellationToken cancellationToken) =>
+        WriteNumberAsync(Served, (long)served.TotalMilliseconds, cancellationToken);
 
     /// <summary>Notes that a copy is no longer new.</summary>
     public ValueTask DeleteServedAsync(CancellationToken cancellationToken) =>
@@ -124,6 +112,18 @@ internal sealed class StoreMarks(IBlobStore objects, Action<string>? onDamage)
         && BinaryPrimitives.ReadUInt32LittleEndian(stored.AsSpan(^4)) == Crc32C.Compute(stored.AsSpan(..^4))
             ? stored[..^4]
             : null;
+
+    private async Task<long?> ReadNumberAsync(string name, CancellationToken cancellationToken) =>
+        await ReadAsync(name, sizeof(long), cancellationToken) is { } content
+            ? BinaryPrimitives.ReadInt64LittleEndian(content)
+            : null;
+
+    private Task WriteNumberAsync(string name, long number, CancellationToken cancellationToken)
+    {
+        var content = new byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64LittleEndian(content, number);
+        return WriteAsync(name, content, cancellationToken);
+    }
 
     private async Task<byte[]?> ReadAsync(string name, int length, CancellationToken cancellationToken)
     {

@@ -29,7 +29,7 @@ internal sealed class CleaningQueue(
 
     private static readonly TimeSpan ProgressInterval = TimeSpan.FromMinutes(1);
 
-    private readonly LinkedList<TopicPartition> _waiting = [];
+    private readonly Queue<TopicPartition> _waiting = new();
     private readonly Dictionary<TopicPartition, int> _failures = [];
 
     /// <summary>The partitions of a failed job. Each gets a job of its own, which shows the unreadable one.</summary>
@@ -40,7 +40,7 @@ internal sealed class CleaningQueue(
     /// <summary>Cleans the partitions. Returns whether it has reached all.</summary>
     public async Task<bool> RunAsync(TopicPartition[] keys)
     {
-        Array.ForEach(keys, key => _waiting.AddLast(key));
+        Array.ForEach(keys, _waiting.Enqueue);
         var clock = scope.Options.TimeProvider;
         var (toldAt, jobCount) = (clock.GetTimestamp(), 0);
         var next = await GatherAsync();
@@ -93,7 +93,7 @@ internal sealed class CleaningQueue(
     {
         var parts = new List<CleaningPart>();
         var (bytes, chunks) = (0L, 0);
-        while (_waiting.First is { Value: var key })
+        while (_waiting.TryPeek(out var key))
         {
             var part = await PlanAsync(key);
             if (part is not null && parts.Count > 0 && !MayJoin(part))
@@ -101,7 +101,7 @@ internal sealed class CleaningQueue(
                 break;
             }
 
-            _waiting.RemoveFirst();
+            _waiting.Dequeue();
             if (part is not null)
             {
                 parts.Add(part);
@@ -160,7 +160,7 @@ internal sealed class CleaningQueue(
                 || (outcome.Results[index] is { } progress ? planner.OnCleaned(part, progress) : MayRetry(part));
             if (isLeft)
             {
-                _waiting.AddLast(part.Partition);
+                _waiting.Enqueue(part.Partition);
             }
         }
 

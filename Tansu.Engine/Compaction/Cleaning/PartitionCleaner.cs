@@ -106,7 +106,7 @@ internal sealed class PartitionCleaner(
                 return false;
             }
 
-            if (hasManyChanges || _writer.Length >= scope.Options.MemoryBytes / 4)
+            if (hasManyChanges || scope.IsFull(_writer))
             {
                 await PutAsync();
                 await BeginCommitAsync(index, endOffset);
@@ -197,14 +197,7 @@ internal sealed class PartitionCleaner(
         }
     }
 
-    private async Task PutAsync()
-    {
-        if (_writer.Length > 0)
-        {
-            _namedAtMs = Math.Min(_namedAtMs, _writer.NamedAtMs);
-            await scope.PutInTurnAsync(_writer);
-        }
-    }
+    private async Task PutAsync() => _namedAtMs = Math.Min(_namedAtMs, await scope.PutInTurnAsync(_writer));
 
     /// <summary>
     /// Commits the uploaded changes while the job continues. A helper returns all of them at its end.

@@ -20,7 +20,7 @@ internal sealed class PageRewriter(CompactionScope scope)
             var made = await rewrite(chunk);
             isChanged |= made is not null;
             listed.AddRange(made ?? [chunk]);
-            if (scope.IsSegmentFull)
+            if (scope.IsFull(scope.Writer))
             {
                 await scope.PutSegmentAsync();
             }

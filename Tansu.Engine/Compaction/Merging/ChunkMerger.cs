@@ -48,14 +48,7 @@ internal sealed class ChunkMerger(CompactionScope scope, long readBytes, MergeJo
         return new MergedJob(made, _namedAtMs);
     }
 
-    private async Task PutAsync()
-    {
-        if (_writer.Length > 0)
-        {
-            _namedAtMs = Math.Min(_namedAtMs, _writer.NamedAtMs);
-            await scope.PutInTurnAsync(_writer);
-        }
-    }
+    private async Task PutAsync() => _namedAtMs = Math.Min(_namedAtMs, await scope.PutInTurnAsync(_writer));
 
     private HashSet<TopicId> LargeTopics() =>
     [

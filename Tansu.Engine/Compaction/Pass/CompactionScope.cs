@@ -92,9 +92,6 @@ internal sealed class CompactionScope : IDisposable
 
     public SegmentWriter Writer { get; }
 
-    /// <summary>Whether the gathered batches should be uploaded, since they wait in the heap.</summary>
-    public bool IsSegmentFull => Writer.Length >= Options.MemoryBytes / 4;
-
     public ShardState State => Replica.Current.State;
 
     public DateTimeOffset Now => Options.TimeProvider.GetUtcNow();
@@ -218,6 +215,9 @@ internal sealed class CompactionScope : IDisposable
         }
     }
 
+    /// <summary>Whether the gathered batches should be uploaded, since they wait in the heap.</summary>
+    public bool IsFull(SegmentWriter writer) => writer.Length >= Options.MemoryBytes / 4;
+
     /// <summary>Uploads the gathered batches as a segment. The next replacement of chunks refers to it.</summary>
     public async ValueTask PutSegmentAsync()
     {
@@ -226,20 +226,26 @@ internal sealed class CompactionScope : IDisposable
             return;
         }
 
-        Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = Writer.Length });
+        CountSegment(Writer);
         _namedAtMs = Math.Min(_namedAtMs, Writer.NamedAtMs);
-        Space.Count(Writer.Length);
         await Writer.PutAsync(Token);
     }
 
     /// <summary>Uploads the segment of a job. Other jobs may go first, unless producers wait for merging.</summary>
-    public Task PutInTurnAsync(SegmentWriter writer)
+    /// <returns>The time in the segment's name; <see cref="long.MaxValue"/> if there was nothing to upload.</returns>
+    public async Task<long> PutInTurnAsync(SegmentWriter writer)
     {
-        Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = writer.Length });
-        Space.Count(writer.Length);
-        return Options.IsUrgent()
+        if (writer.Length == 0)
+        {
+            return long.MaxValue;
+        }
+
+        CountSegment(writer);
+        var namedAtMs = writer.NamedAtMs;
+        await (Options.IsUrgent()
             ? writer.PutAsync(Token).AsTask()
-            : _shard.Memory.Uploads.RunAsync(writer.Length, Options.TimeProvider, () => writer.PutAsync(Token));
+            : _shard.Memory.Uploads.RunAsync(writer.Length, Options.TimeProvider, () => writer.PutAsync(Token)));
+        return namedAtMs;
     }
 
     /// <summary>Uploads index pages, end to end, as one object.</summary>
@@ -332,4 +338,10 @@ internal sealed class CompactionScope : IDisposable
     /// <exception cref="TimeoutException">The store does not answer in time.</exception>
     public Task<ShardReply> SubmitAsync(ShardCommand command) =>
         Replica.SubmitAsync(command, Payload.None, Options.StoreTimeout);
+
+    private void CountSegment(SegmentWriter writer)
+    {
+        Count(new CompactionCounts { ObjectsWritten = 1, WrittenBytes = writer.Length });
+        Space.Count(writer.Length);
+    }
 }
