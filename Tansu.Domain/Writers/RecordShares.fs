@@ -37,12 +37,15 @@ module RecordShares =
         else
             usualBytes
 
-    /// The largest payload that the writer sends with the report of an entry, in bytes.
-    let pushedBytes (distance: Distance) =
+    /// The largest payload that the writer sends with the report of an entry, in bytes. Each of the `readers`, the
+    /// peers with consumers, gets all of it but needs only its own partitions. So they share the limit of two peers.
+    let pushedBytes (distance: Distance) (readers: int) =
+        let share = 2 * PushedBytes / max 2 readers
+
         if distance = Distance.OtherZone then
-            PushedBytesBetweenZones
+            min share PushedBytesBetweenZones
         else
-            PushedBytes
+            share
 
     /// The largest payload that the writer sends during an append, in bytes. All its peers together get at most twice
     /// `freeBytes`, so that the writer's network keeps room for the store.

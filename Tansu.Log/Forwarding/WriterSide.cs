@@ -37,6 +37,9 @@ internal sealed class WriterSide<TCommand, TReply>(
 
     /// <summary>The connections that have got the payload of the entry which is being appended.</summary>
     private readonly HashSet<Peer> _previewed = [];
+
+    /// <summary>The number of brokers that want the records of the entry which is being pushed.</summary>
+    private int _readers;
     private int _cleanUpAt = 64;
     private long _passedOnAt = options.TimeProvider.GetTimestamp();
     private volatile int _count;
@@ -206,6 +209,7 @@ internal sealed class WriterSide<TCommand, TReply>(
         ReadOnlyMemory<byte> head,
         WrittenPayload payload)
     {
+        _readers = payload.Length > 0 ? peers.Linked.Count(HasWish) : 0;
         var answered = new Dictionary<WriterSession, List<ForwardedCommand<TCommand, TReply>>>();
         foreach (var pending in commands)
         {
@@ -287,7 +291,7 @@ internal sealed class WriterSide<TCommand, TReply>(
     }
 
     private bool GetsRecords(Peer peer, int bytes) =>
-        bytes <= RecordShares.pushedBytes(RecordShares.distance(peers.Self.Rack, peer.Card.Rack))
+        bytes <= RecordShares.pushedBytes(RecordShares.distance(peers.Self.Rack, peer.Card.Rack), _readers)
         && !_previewed.Contains(peer)
         && HasWish(peer);
 
