@@ -151,9 +151,19 @@ internal sealed class Contacts(
     {
         lock (_lock)
         {
-            return _known.GetValueOrDefault(id) is { IsDialling: true, Failures: 0, Card: null };
+            return IsFirstDial(_known.GetValueOrDefault(id));
         }
     }
+
+    public bool HasFirstDial()
+    {
+        lock (_lock)
+        {
+            return _known.Values.Any(IsFirstDial);
+        }
+    }
+
+    private static bool IsFirstDial(Contact? contact) => contact is { IsDialling: true, Failures: 0, Card: null };
 
     private static TimeSpan PauseAfter(int failures) => failures == 0
         ? TimeSpan.Zero

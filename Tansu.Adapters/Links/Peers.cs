@@ -72,6 +72,9 @@ public sealed class Peers : IDisposable
     /// <summary>The linked brokers that are not unwell, and so may be given work.</summary>
     public IEnumerable<Peer> Well => _linked.Where(static peer => !peer.IsUnwell);
 
+    /// <summary>Whether the first attempt to connect to any broker is in progress.</summary>
+    public bool IsConnecting => _contacts.HasFirstDial();
+
     /// <summary>Whether the store serves this broker worse than others. Peers learn a change at once.</summary>
     public bool IsUnwell
     {

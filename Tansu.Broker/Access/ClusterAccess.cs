@@ -19,6 +19,11 @@ internal sealed class ClusterAccess(
     LocalhostWarning localhostWarning,
     string storeDescription) : CatalogAccess(common)
 {
+    /// <summary>The time after its start for which a broker waits for its connections to other brokers.</summary>
+    private static readonly TimeSpan ConnectingTime = TimeSpan.FromSeconds(2);
+
+    private readonly long _createdAt = common.TimeProvider.GetTimestamp();
+
     /// <summary>Gives all topics and groups to a request that may do this to the cluster.</summary>
     public (AdminScope? Scope, ErrorCode Error) EnterCluster(RequestContext context, Operation operation) =>
         Check(context, operation, ResourceType.Cluster, name: null) is var error and not ErrorCode.None
@@ -60,10 +65,31 @@ internal sealed class ClusterAccess(
     /// <inheritdoc cref="Cluster.Nodes"/>
     public LiveNodes Nodes => Cluster.Nodes;
 
+    /// <inheritdoc cref="Cluster.NodesBehind"/>
+    public LiveNodes NodesBehind(string listener) => Cluster.NodesBehind(listener);
+
+    /// <inheritdoc cref="Cluster.OwnIdBehind"/>
+    public int OwnIdBehind(string listener) => Cluster.OwnIdBehind(listener);
+
+    /// <summary>
+    /// Completes once the roles are fit to tell. A broker that has just started waits for its first connections, since
+    /// it would send all clients to one node without them.
+    /// </summary>
+    public async Task RenewRolesAsync()
+    {
+        await RenewCatalogAsync();
+        while (TimeProvider.GetElapsedTime(_createdAt) < ConnectingTime
+            && Cluster.Peers is { IsConnecting: true }
+            && Nodes.Maintainers.Length > 1)
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(10), TimeProvider);
+        }
+    }
+
     /// <summary>The live nodes with the addresses and roles that the client of a request is told.</summary>
     public LiveNodes NodesFor(RequestContext context)
     {
-        var nodes = Cluster.NodesBehind(context.Connection.Listener);
+        var nodes = NodesBehind(context.Connection.Listener);
         localhostWarning.Check(context.Connection, nodes);
         return ClientZone.Narrow(nodes, context, Settings);
     }
@@ -81,7 +107,7 @@ internal sealed class ClusterAccess(
 
     /// <summary>The node to name as the coordinator of a group or a transactional id.</summary>
     public Node CoordinatorOf(LiveNodes nodes, string key) =>
-        nodes.CoordinatorOf(Cluster.ShardOf(key).Index);
+        nodes.CoordinatorOf(key, Cluster.ShardOf(key).Index);
 
     /// <summary>Logs clients in.</summary>
     public Authenticator Logins => logins;

@@ -14,13 +14,16 @@ internal abstract class CoordinatorAccess(BrokerAccess common) : BrokerAccess(co
     /// <summary>The most blocks of the archive that one request reads at a time.</summary>
     private const int ArchiveLanes = 16;
 
-    /// <summary>The shards of the groups and transactional ids for which this broker is named as coordinator.</summary>
-    public ClusterShard[] CoordinatedShards(RequestContext context)
+    /// <summary>
+    /// The shards whose groups and transactional ids this broker lists. Brokers of all versions agree on them, whereas
+    /// coordinators depend on connections and zones.
+    /// </summary>
+    public ClusterShard[] ListedShards(RequestContext context)
     {
         var nodes = Cluster.NodesBehind(context.Connection.Listener);
         var listed = context.Connection.ListedNodeId ?? Cluster.OwnIdBehind(context.Connection.Listener);
         var shards = Cluster.Shards.Append(Cluster.LocalShard).OfType<ClusterShard>();
-        return [.. shards.Where(shard => nodes.CoordinatorOf(shard.Index).Id == listed)];
+        return [.. shards.Where(shard => nodes.HousekeeperOf(shard.Index).Id == listed)];
     }
 
     /// <summary>Learns what other brokers have done to these groups or transactional ids.</summary>

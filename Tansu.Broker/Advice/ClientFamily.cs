@@ -1,4 +1,3 @@
-using System.Text.RegularExpressions;
 using Tansu.Broker.Requests;
 
 namespace Tansu.Broker.Advice;
@@ -23,8 +22,8 @@ internal enum ClientFamily
     KafkaJs,
 }
 
-/// <summary>Finds a client's family by its software (KIP-511) and by the ids that libraries choose.</summary>
-internal static partial class ClientFamilies
+/// <summary>Finds a client's family for the wording of advice, by its software (KIP-511) and its id.</summary>
+internal static class ClientFamilies
 {
     /// <summary>The first mark that a client's id or software contains decides. Frameworks precede libraries.</summary>
     private static readonly (string Mark, ClientFamily Family)[] Marks =
@@ -44,13 +43,6 @@ internal static partial class ClientFamilies
     public static ClientFamily Of(RequestContext context) =>
         context.Connection.IsOwnTool ? ClientFamily.Tansu : Of(context.Connection.Software, context.ClientId ?? "");
 
-    /// <summary>Whether the software alone shows librdkafka. Any application may have that word in its id.</summary>
-    public static bool NamesLibrdkafka(string software) => Of(software, "") == ClientFamily.Librdkafka;
-
-    /// <summary>Whether a librdkafka may predate 2.10, and so takes nodes with one host and port for one.</summary>
-    public static bool NeedsOwnHosts(string software) => VersionInside().Match(software) is not { Success: true } found
-        || Version.Parse(found.Groups[1].ValueSpan) < new Version(2, 10);
-
     /// <summary>Whether the library keeps one request in flight, although the application does not wait.</summary>
     public static bool HasWindowOfOne(ClientFamily family) =>
         family is ClientFamily.Connect or ClientFamily.MirrorMaker or ClientFamily.Aiokafka;
@@ -58,8 +50,4 @@ internal static partial class ClientFamilies
     private static ClientFamily Of(string software, string clientId) =>
         Array.Find(Marks, one => software.Contains(one.Mark, StringComparison.Ordinal)
             || clientId.Contains(one.Mark, StringComparison.Ordinal)).Family;
-
-    // Bindings name librdkafka's version after their own. Those for .NET and Go name only that of librdkafka.
-    [GeneratedRegex(@"(?:rdkafka-v?|^(?:librdkafka|confluent-kafka-(?:dotnet|go)) )([0-9]{1,4}\.[0-9]{1,4})")]
-    private static partial Regex VersionInside();
 }

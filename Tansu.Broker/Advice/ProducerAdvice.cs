@@ -1,3 +1,4 @@
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Domain.Clients;
 using Tansu.Engine.Nodes;
@@ -54,7 +55,7 @@ internal sealed class ProducerAdvice(ClientAdvice advice, Func<RequestContext, L
 
     private static string? RemedyFor(RequestContext context, AliasOutcome outcome) => outcome switch
     {
-        AliasOutcome.Unreachable when !ClientFamilies.NeedsOwnHosts(context.Connection.Software) => Cures.OpenNetwork,
+        AliasOutcome.Unreachable when !context.Connection.Has(Quirk.MergesEqualAddresses) => Cures.OpenNetwork,
         AliasOutcome.Unreachable or AliasOutcome.TooFewSpellings => Cures.NewerLibrary,
         AliasOutcome.TooFewConnections => Cures.MoreConnections,
         AliasOutcome.TooFewAliases => Cures.MoreAliases,

@@ -22,7 +22,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
 
     /// <summary>The partition counts of the topics that the client asked for before its producer was known.</summary>
     private readonly Dictionary<string, int> _earlyTopics = [];
-    private bool _takesAliases = ClientFamilies.NamesLibrdkafka(connection.Software);
+    private bool _takesAliases = connection.Has(Quirk.NeedsAliases);
     private AliasGrants.Producer? _producer;
     private Redirection? _redirection;
     private TimeSpan _redirectedAt = watches.Grants.Now;

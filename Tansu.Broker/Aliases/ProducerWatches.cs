@@ -53,7 +53,7 @@ internal sealed class ProducerWatches(
 
     /// <summary>Finds the watch for a producer's Metadata request; null if the client cannot get aliases.</summary>
     public ProducerWatch? OfMetadata(RequestContext context) =>
-        !_isStoreFast && ClientFamilies.NamesLibrdkafka(context.Connection.Software) ? Of(context) : null;
+        !_isStoreFast && context.Connection.Has(Quirk.NeedsAliases) ? Of(context) : null;
 
     /// <summary>Counts a Metadata request, and returns its layout; null for the usual leaders.</summary>
     public ProducerLayout? LayoutFor(RequestContext context, LiveNodes nodes) =>
@@ -64,7 +64,7 @@ internal sealed class ProducerWatches(
     {
         nodes ??= nodesFor(context);
         var hasTls = settings.Listeners.Any(one => one.Name == context.Connection.Listener && one.Encrypts);
-        var spellings = ClientFamilies.NeedsOwnHosts(context.Connection.Software)
+        var spellings = context.Connection.Has(Quirk.MergesEqualAddresses)
             ? nodes.All.Min(node => HostSpellings.CountOf(node.Host, hasTls))
             : int.MaxValue;
         var most = settings.Get(BrokerFlags.NodeAliases);

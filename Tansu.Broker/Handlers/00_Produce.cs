@@ -1,6 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Broker.Access;
 using Tansu.Broker.Aliases;
+using Tansu.Broker.Leaders;
 using Tansu.Broker.Producing;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
@@ -20,8 +21,11 @@ namespace Tansu.Broker.Handlers;
 /// durable with acks=1 as well as with acks=all.
 /// </remarks>
 internal sealed class ProduceHandler(
-    RecordAccess recordAccess, TransactionAccess transactionAccess, ProducerWatches watches)
-    : Handler<ProduceRequest, ProduceResponse>
+    RecordAccess recordAccess,
+    TransactionAccess transactionAccess,
+    ProducerWatches watches,
+    LeaderWatch leaders,
+    LeaderHints hints) : Handler<ProduceRequest, ProduceResponse>
 {
     /// <summary>The first version that names topics by id (KIP-516).</summary>
     private const short FirstVersionWithTopicIds = 13;
@@ -203,6 +207,7 @@ internal sealed class ProduceHandler(
         var plan = new ProducePlan(recordAccess, transactionAccess, context, context.Version >= FirstVersionWithTopicIds)
         {
             Watch = watches.Of(context),
+            MayMove = leaders.MovesOf(context) is not null,
             IsClockInDoubt = isClockInDoubt,
         };
         plan.Judge(request);
@@ -276,6 +281,7 @@ internal sealed class ProduceHandler(
         recordAccess.CountProduce(context, request, response, context.Version >= FirstVersionWithTopicIds);
         if (request.Acks != 0)
         {
+            hints.AddTo(context, response, context.Version >= FirstVersionWithTopicIds);
             return response;
         }
 

@@ -1,5 +1,7 @@
 using Tansu.Broker.Access;
 using Tansu.Broker.Fetching;
+using Tansu.Broker.Leaders;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
 using Tansu.Engine;
@@ -12,7 +14,8 @@ namespace Tansu.Broker.Handlers;
 /// endpoints, 17 directory ids, 18 the follower's high watermark. Fields for followers are ignored, since there are
 /// none.
 /// </summary>
-internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAccess)
+internal sealed class FetchHandler(
+    RecordAccess broker, ClusterAccess clusterAccess, LeaderWatch leaders, LeaderHints hints)
     : Handler<FetchRequest, FetchResponse>
 {
     private const short FirstVersionWithTopicIds = 13;
@@ -104,9 +107,9 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
                 reader.CheckAgain();
             }
 
-            if (context.Connection is { Handover.IsInNoticePeriod: true, NamesSoftware: false })
+            if (context.Connection.Handover.IsInNoticePeriod
+                && context.Connection.Has(Quirk.HangsOnRecordsAfterRedirect))
             {
-                // KafkaJS hangs if this broker sends records after it has redirected a commit.
                 await context.Connection.Handover.WaitForNoticeEndAsync(context.Stopping);
             }
 
@@ -114,12 +117,39 @@ internal sealed class FetchHandler(RecordAccess broker, ClusterAccess clusterAcc
             {
                 scope.Partitions.ForEach(static partition => partition.Redirect());
             }
+            else
+            {
+                RedirectMoved(context, request.RackId, scope);
+            }
 
-            return await ReadAsync(context, reader);
+            var response = await ReadAsync(context, reader);
+            hints.AddTo(context, response, context.Version >= FirstVersionWithTopicIds);
+            return response;
         }
         finally
         {
             scope.Leave();
+        }
+    }
+
+    /// <summary>Rejects the partitions that have moved to other nodes. Looks once per second at most.</summary>
+    private void RedirectMoved(RequestContext context, string rack, FetchScope scope)
+    {
+        if (context.Connection.Moves.IsLookDue && leaders.MovesOf(context) is { } moves)
+        {
+            moves.RetriesRequests = true;
+            RedirectMoved(moves, rack, scope.Partitions);
+        }
+    }
+
+    private static void RedirectMoved(LeaderMoves moves, string rack, List<FetchPartition> partitions)
+    {
+        bool HasMoved(ISettledLeaders settled, FetchPartition partition) =>
+            partition.Topic is { } topic && settled.IsElsewhere(topic, partition.Key.Partition, rack);
+
+        if (moves.TryRedirect(settled => partitions.Exists(partition => HasMoved(settled, partition))) is { } found)
+        {
+            partitions.FindAll(partition => HasMoved(found, partition)).ForEach(static moved => moved.Redirect());
         }
     }
 

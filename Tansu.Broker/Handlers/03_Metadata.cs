@@ -1,8 +1,9 @@
 using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
-using Tansu.Broker.Advice;
 using Tansu.Broker.Aliases;
+using Tansu.Broker.Leaders;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
 using Tansu.Codec;
@@ -39,7 +40,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
             await watch.UntilProducerKnownAsync();
         }
 
-        await topicAccess.RenewCatalogAsync();
+        await clusterAccess.RenewRolesAsync();
         var wantsAll = request.Topics is null || (context.Version < FirstVersionWithNone && request.Topics.Length == 0);
         var named = wantsAll ? [] : await FindNamedAsync(context, request);
         var topics = wantsAll
@@ -48,12 +49,12 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         watch?.NoteTopics(topics);
         var nodes = clusterAccess.NodesFor(context);
         var layout = watches.LayoutFor(context, nodes);
+        var onlyLeader = OnlyLeaderFor(context, nodes);
 
-        // librdkafka forgets a partition's new leader for up to a second if the same answer drops the old one.
-        // Other clients must not get it: KafkaJS would keep asking the departed node for coordinators.
+        // Other clients would keep asking a departed node for coordinators.
         var listsDeparted = nodes.JustLeft.Count > 0
             && request.Topics is [_, ..]
-            && ClientFamilies.Of(context) == ClientFamily.Librdkafka;
+            && context.Connection.Has(Quirk.NeedsDepartedLeaders);
         var listed = listsDeparted ? nodes.All.Concat(nodes.JustLeft) : nodes.All;
         var response = new MetadataResponse
         {
@@ -64,7 +65,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
                 ? topicAccess.AllowedOperations(context, ResourceType.Cluster, name: null)
                 : AuthorizedOperations.NotAsked,
         };
-        var shown = topics.Select(topic => Show(context, request, topic, layout));
+        var shown = topics.Select(topic => Show(context, request, topic, layout, onlyLeader));
         if (IsLarge(shown, context.Version, PartitionLeaders.MostForZones(nodes)))
         {
             var written = _shared.Use(wantsAll ? shown : shown.Distinct(), nodes, context.Version);
@@ -79,9 +80,18 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         response.Topics = wantsAll
             ? [.. shown.Select(topic => topic.Describe(leaders))]
             : Array.ConvertAll(
-                named, one => one.Failure ?? Show(context, request, one.Topic!, layout).Describe(leaders));
+                named, one => one.Failure ?? Show(context, request, one.Topic!, layout, onlyLeader).Describe(leaders));
         return response;
     }
+
+    /// <summary>
+    /// The node that leads all partitions for a client that would lose records with several; null for other clients.
+    /// Each send is then one request, which is retried as a whole. All brokers choose the same node (decision 0091).
+    /// </summary>
+    private static int? OnlyLeaderFor(RequestContext context, LiveNodes nodes) =>
+        context.Connection.Has(Quirk.LosesPartialSends)
+            ? nodes.CoordinatorOf($"{context.Connection.Address} {context.ClientId}", shard: 0).Id
+            : null;
 
     /// <summary>Lists a node and its aliases. A node of another zone leads nothing, and so needs none.</summary>
     private static IEnumerable<MetadataResponse.MetadataResponseBroker> Describe(
@@ -89,7 +99,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
     {
         var rack = nodes.RackOf(node.Id);
         var isElsewhere = nodes.Zone is not null && rack is not null && rack != nodes.Zone;
-        var needsOwnHosts = aliases > 0 && ClientFamilies.NeedsOwnHosts(context.Connection.Software);
+        var needsOwnHosts = aliases > 0 && context.Connection.Has(Quirk.MergesEqualAddresses);
         return Enumerable.Range(0, isElsewhere ? 1 : aliases + 1)
             .Select(number => new MetadataResponse.MetadataResponseBroker
             {
@@ -224,10 +234,11 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
     }
 
     private ShownTopic Show(
-        RequestContext context, MetadataRequest request, Topic topic, ProducerLayout? layout) => new(
+        RequestContext context, MetadataRequest request, Topic topic, ProducerLayout? layout, int? onlyLeader) => new(
         topic,
         request.IncludeTopicAuthorizedOperations ? topicAccess.AllowedOperations(context, ResourceType.Topic, topic.Name) : AuthorizedOperations.NotAsked)
         {
             Layout = layout,
+            OnlyLeader = onlyLeader,
         };
 }

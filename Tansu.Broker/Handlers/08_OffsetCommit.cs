@@ -1,6 +1,7 @@
 using Tansu.Broker.Access;
 using Tansu.Broker.Advice;
 using Tansu.Broker.Core;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -96,11 +97,10 @@ internal sealed class OffsetCommitHandler(
         }
         finally
         {
-            // Java's consumer never retries an asynchronous commit, so a lower offset from it is a seek. Clients
-            // without a member id cannot be told apart, so their commit may be an operator's reset.
+            // Clients without a member id cannot be told apart, so their commit may be an operator's reset.
             var mayBeRetried = error is CoordinatorAccess.NotNow or ErrorCode.CoordinatorLoadInProgress
                 && request.MemberId.Length > 0
-                && ClientFamilies.Of(context) is not (ClientFamily.Java or ClientFamily.Streams);
+                && !context.Connection.Has(Quirk.NeverRetriesCommits);
             retries.Finish(request.GroupId, request.MemberId, generation, batch.Offsets, mayBeRetried);
         }
 

@@ -1,5 +1,5 @@
 using Tansu.Broker.Access;
-using Tansu.Broker.Advice;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -174,11 +174,9 @@ internal sealed class OffsetFetchHandler(GroupAccess groupAccess, TopicAccess to
         OffsetFetchRequest.OffsetFetchRequestTopics wanted)
     {
         var (topic, error) = topicAccess.FindTopic(context, Operation.Describe, byId, wanted.TopicId, wanted.Name);
-        if (error == ErrorCode.UnknownTopicId
-            && ClientFamilies.Of(context) is ClientFamily.Java or ClientFamily.Streams)
+        if (error == ErrorCode.UnknownTopicId && context.Connection.Has(Quirk.KeepsUnknownTopicIds))
         {
-            // A restore may have replaced the topic. Without a reconnect, Java retries the old id until it times out,
-            // and may then apply auto.offset.reset.
+            // A restore may have replaced the topic. After its timeout, the client might apply auto.offset.reset.
             context.EndConnection();
         }
 

@@ -22,7 +22,7 @@ internal sealed class FindCoordinatorHandler(ClusterAccess broker) : Handler<Fin
         RequestContext context,
         FindCoordinatorRequest request)
     {
-        await broker.RenewCatalogAsync();
+        await broker.RenewRolesAsync();
         var nodes = broker.NodesFor(context);
         if (context.Version < FirstVersionWithManyKeys)
         {

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
-using Tansu.Broker.Advice;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -58,11 +58,13 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
     }
 
     /// <summary>
-    /// A paused group's rejection would make KafkaJS fetch at its old positions, so clients that do not name their
-    /// software get NOT_COORDINATOR. Java would then close its connection itself, without refreshing its metadata.
+    /// A paused group rejects some clients with NOT_COORDINATOR. Java would then close its connection itself, without
+    /// refreshing its metadata.
     /// </summary>
     private static ErrorCode ErrorOf(RequestContext context, Refusal refusal) =>
-        refusal.IsCommitOvertaken && !context.Connection.NamesSoftware ? ErrorCode.NotCoordinator : Errors.Of(refusal);
+        refusal.IsCommitOvertaken && context.Connection.Has(Quirk.FetchesAfterRejectedJoin)
+            ? ErrorCode.NotCoordinator
+            : Errors.Of(refusal);
 
     private static JoinGroupResponse Refuse(RequestContext context, ErrorCode error, string memberId) => new()
     {
@@ -118,14 +120,14 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
     }
 
     /// <summary>
-    /// Removes the client's previous member id, for which the rebalance would wait. Applies only to librdkafka, whose
-    /// consumers never share a connection.
+    /// Removes the client's previous member id, for which the rebalance would wait. The consumers of such a client
+    /// never share a connection.
     /// </summary>
     private async Task RemoveAbandonedAsync(
         RequestContext context, GroupCoordinator groups, string groupId, GroupJoin join)
     {
         if (context.Connection.CommitterId is { } committerId
-            && ClientFamilies.Of(context) == ClientFamily.Librdkafka
+            && context.Connection.Has(Quirk.AbandonsMemberIds)
             && groups.Find(groupId) is { } group
             && AbandonedMembers.supersededBy(join, committerId, group) is { Length: > 0 } abandoned)
         {

@@ -8,7 +8,7 @@ namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// ListGroups (API key 16). Version 3 is flexible, 4 brought states (KIP-518), 5 types (KIP-848). Each broker lists the
-/// groups that it coordinates, and clients ask all brokers.
+/// groups of the shards that it maintains, and clients ask all brokers.
 /// </summary>
 internal sealed class ListGroupsHandler(GroupAccess broker) : Handler<ListGroupsRequest, ListGroupsResponse>
 {
@@ -16,7 +16,7 @@ internal sealed class ListGroupsHandler(GroupAccess broker) : Handler<ListGroups
         RequestContext context,
         ListGroupsRequest request)
     {
-        var shards = broker.CoordinatedShards(context);
+        var shards = broker.ListedShards(context);
         var error = await broker.CatchUpCoordinatorsAsync(shards);
         if (error != ErrorCode.None)
         {

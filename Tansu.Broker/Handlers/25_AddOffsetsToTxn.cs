@@ -1,5 +1,5 @@
 using Tansu.Broker.Access;
-using Tansu.Broker.Advice;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -44,7 +44,7 @@ internal sealed class AddOffsetsToTxnHandler(GroupAccess groupAccess, Transactio
             request.TransactionalId,
             addition,
             groupAccess.Settings.CoordinatorTimeout));
-        if (error == ErrorCode.None && ClientFamilies.NamesLibrdkafka(context.Connection.Software))
+        if (error == ErrorCode.None && context.Connection.Has(Quirk.HangsBeforeSendingOffsets))
         {
             var commitTime = groupAccess.TimeProvider.GetElapsedTime(begun);
             context.Connection.OffsetsWatch?.Begin(shard, request.GroupId, request.ProducerId, commitTime);

@@ -1,4 +1,5 @@
 using Tansu.Broker.Access;
+using Tansu.Broker.Leaders;
 using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
 using Tansu.Domain;

@@ -8,7 +8,7 @@ namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// ListTransactions (API key 66, KIP-664). Version 1 brought the filter by duration (KIP-994), 2 the filter by pattern
-/// (KIP-1152). Each broker lists the transactional ids that it coordinates, and clients ask all brokers.
+/// (KIP-1152). Each broker lists the ids of the shards that it maintains, and clients ask all brokers.
 /// </summary>
 internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handler<ListTransactionsRequest, ListTransactionsResponse>
 {
@@ -22,7 +22,7 @@ internal sealed class ListTransactionsHandler(TransactionAccess broker) : Handle
         RequestContext context,
         ListTransactionsRequest request)
     {
-        var shards = broker.CoordinatedShards(context);
+        var shards = broker.ListedShards(context);
         var error = await broker.CatchUpCoordinatorsAsync(shards);
         if (error != ErrorCode.None)
         {

@@ -1,4 +1,5 @@
 using Tansu.Broker.Access;
+using Tansu.Broker.Leaders;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Shares;
 using Tansu.Codec;
@@ -11,7 +12,8 @@ namespace Tansu.Broker.Handlers;
 /// ShareFetch (API key 78, KIP-932). Version 2 brought a strict limit of records (KIP-1206), and renewing locks
 /// (KIP-1222).
 /// </summary>
-internal sealed class ShareFetchHandler(ShareAccess broker, RecordAccess records) : Handler<ShareFetchRequest, ShareFetchResponse>
+internal sealed class ShareFetchHandler(ShareAccess broker, RecordAccess records, LeaderHints hints)
+    : Handler<ShareFetchRequest, ShareFetchResponse>
 {
     public override async ValueTask<ShareFetchResponse?> HandleAsync(
         RequestContext context,
@@ -67,12 +69,14 @@ internal sealed class ShareFetchHandler(ShareAccess broker, RecordAccess records
             await new ShareFetcher(broker, records, context, session, request, AnswerOf).FetchAsync(askedAt, context.ClientGone);
         }
 
-        return new ShareFetchResponse
+        var response = new ShareFetchResponse
         {
             AcquisitionLockTimeoutMs = broker.SettingsOf(session.GroupId).LockMs,
             Responses = [.. answers.GroupBy(static answer => answer.Key.TopicId.Value, static answer => answer.Value)
                 .Select(static topic => new ShareFetchResponse.Response { TopicId = topic.Key, Partitions = [.. topic] })],
         };
+        hints.AddTo(context, response);
+        return response;
     }
 
     private ShareError Judge(RequestContext context, ShareFetchRequest request, PartitionAcknowledgements[] named) =>

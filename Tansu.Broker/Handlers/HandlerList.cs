@@ -2,6 +2,7 @@ using Tansu.Broker.Access;
 using Tansu.Broker.Advice;
 using Tansu.Broker.Aliases;
 using Tansu.Broker.Core;
+using Tansu.Broker.Leaders;
 using Tansu.Broker.Operations;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Shares;
@@ -25,6 +26,8 @@ internal static class HandlerList
         var operations = AccessWiring.OperationsOf(broker, surveyor);
         var watches = new ProducerWatches(
             broker.Settings, broker.AliasGrants, broker.Advice, cluster.NodesFor, broker.IsStoreSlow);
+        var leaders = new LeaderWatch(cluster, topics);
+        var hints = new LeaderHints(cluster, topics);
         broker.DetachConnections += watches.DetachConnections;
         broker.DetachConnections += shares.Sessions.DetachConnections;
         var apiVersions = new ApiVersionsHandler(
@@ -35,8 +38,8 @@ internal static class HandlerList
         };
         var table = new ApiTable(
         [
-            new ProduceHandler(records, transactions, watches),
-            new FetchHandler(records, cluster),
+            new ProduceHandler(records, transactions, watches, leaders, hints),
+            new FetchHandler(records, cluster, leaders, hints),
             new ListOffsetsHandler(topics),
             new MetadataHandler(topics, cluster, watches),
             new OffsetCommitHandler(groups, topics, new(broker.Advice, watches.IsStoreSlow), broker.CommitRetries),
@@ -96,7 +99,7 @@ internal static class HandlerList
             new DescribeTopicPartitionsHandler(topics, cluster),
             new ShareGroupHeartbeatHandler(shares, groups),
             new ShareGroupDescribeHandler(groups),
-            new ShareFetchHandler(shares, records),
+            new ShareFetchHandler(shares, records, hints),
             new ShareAcknowledgeHandler(shares),
             new StreamsGroupHeartbeatHandler(groups, subscriptions),
             new StreamsGroupDescribeHandler(groups, topics),

@@ -1,5 +1,6 @@
 using Tansu.Broker.Access;
 using Tansu.Broker.Fetching;
+using Tansu.Broker.Leaders;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -52,9 +53,8 @@ internal sealed class ReadReplicas(ClusterAccess clusterAccess, TopicAccess topi
         }
 
         var leaders = new PartitionLeaders(topicAccess, nodes);
-        var replicas = scope.Partitions.ConvertAll(partition => leaders
-            .ReplicasOf(partition.Topic!, partition.Key.Partition)
-            .FirstOrDefault(id => nodes.RackOf(id) == rack, NoReplica));
+        var replicas = scope.Partitions.ConvertAll(
+            partition => leaders.ReplicaIn(rack, partition.Topic!, partition.Key.Partition) ?? NoReplica);
         if (replicas.TrueForAll(static id => id == NoReplica))
         {
             return null;

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Tansu.Broker.Access;
+using Tansu.Broker.Leaders;
 using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
 using Tansu.Engine.Nodes;

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Tansu.Broker.Leaders;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
 using Tansu.Domain.Clients;
@@ -21,6 +22,9 @@ internal readonly record struct ShownTopic(Topic Topic, int Operations)
     /// <summary>The leaders for this client; null for the usual ones.</summary>
     public ProducerLayout? Layout { get; init; }
 
+    /// <summary>The node that leads all partitions for this client; null for the usual leaders.</summary>
+    public int? OnlyLeader { get; init; }
+
     /// <summary>The most bytes that the topic has in a reply.</summary>
     /// <param name="version">The version of the reply.</param>
     /// <param name="zoneReplicas">See <see cref="PartitionLeaders.MostForZones"/>.</param>
@@ -41,6 +45,10 @@ internal readonly record struct ShownTopic(Topic Topic, int Operations)
             if (Layout is not null)
             {
                 replicas = [AliasRules.leaderOf(Layout, replicas[0], Topic.Name, index), .. replicas.AsSpan(1)];
+            }
+            else if (OnlyLeader is { } only && replicas[0] is var usual && usual != only)
+            {
+                replicas = [only, .. replicas.Skip(1).Select(id => id == only ? usual : id)];
             }
 
             partitions[index] = new MetadataResponse.MetadataResponsePartition
@@ -64,7 +72,10 @@ internal readonly record struct ShownTopic(Topic Topic, int Operations)
     }
 
     public bool Equals(ShownTopic other) =>
-        ReferenceEquals(Topic, other.Topic) && Operations == other.Operations && Layout == other.Layout;
+        ReferenceEquals(Topic, other.Topic)
+        && Operations == other.Operations
+        && Layout == other.Layout
+        && OnlyLeader == other.OnlyLeader;
 
     public override int GetHashCode() => RuntimeHelpers.GetHashCode(Topic);
 }

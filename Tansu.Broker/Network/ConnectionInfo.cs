@@ -23,6 +23,9 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
 
     private Task? _hold;
     private long _heldBackUntil;
+    private ClientTraits _traits;
+    private Quirk _quirks = default(ClientTraits).Quirks();
+    private LeaderMoves? _moves;
 
     /// <summary>Cancelled when the broker stops, or leaves its store.</summary>
     public CancellationToken Stopping { get; private set; } = Stopping;
@@ -49,10 +52,17 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     public int? ListedNodeId { get; set; }
 
     /// <summary>The name and version of the client's software, with a space between them.</summary>
-    public string Software { get; set; } = UnknownSoftware;
+    public string Software
+    {
+        get => _traits.Software ?? UnknownSoftware;
+        set => Recognize(_traits with { Software = value == UnknownSoftware ? null : value });
+    }
 
-    /// <summary>Whether the client has named its software. KafkaJS never does.</summary>
-    public bool NamesSoftware => Software != UnknownSoftware;
+    /// <summary>Whether the client has named its software.</summary>
+    public bool NamesSoftware => _traits.Software is not null;
+
+    /// <summary>Tells requests when their leaders have moved.</summary>
+    internal LeaderMoves Moves => _moves ?? LazyInitializer.EnsureInitialized(ref _moves, () => new(TimeProvider));
 
     /// <summary>Whether the client says that it is Tansu's tool or console. Any client can say so.</summary>
     public bool IsOwnTool => Software.StartsWith("tansu ", StringComparison.Ordinal);
@@ -142,6 +152,13 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>The sequenced batches that have arrived, but have not joined <see cref="Commands"/>.</summary>
     internal BatchOrder Batches { get; } = new();
 
+    /// <summary>Whether the client's library has a quirk.</summary>
+    internal bool Has(Quirk quirk) => (_quirks & quirk) != 0;
+
+    /// <summary>Learns about the client's library from the header of a request.</summary>
+    internal void NoteRequest(short apiKey, short version, string? clientId) =>
+        Recognize(_traits.With(apiKey, version, clientId));
+
     /// <summary>
     /// Delays the start of the connection's next request until a task has completed. The handler of a pipelined API
     /// calls this before it first awaits.
@@ -178,7 +195,7 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
 
     /// <summary>Forgets all that belongs to the broker's former store, which would keep its state in memory.</summary>
     internal void Renew(CancellationToken stopping) =>
-        (Stopping, Sender, Quotas) = (stopping, null, null);
+        (Stopping, Sender, Quotas, _moves) = (stopping, null, null, null);
 
     /// <summary>Takes the task for which the next request must wait; null if there is none.</summary>
     internal Task? TakeHold()
@@ -186,5 +203,14 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
         var hold = _hold;
         _hold = null;
         return hold;
+    }
+
+    private void Recognize(ClientTraits traits)
+    {
+        if (traits != _traits)
+        {
+            _traits = traits;
+            _quirks = traits.Quirks();
+        }
     }
 }

@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Access;
-using Tansu.Broker.Advice;
 using Tansu.Broker.Aliases;
 using Tansu.Broker.Fetching;
 using Tansu.Broker.Network;
@@ -43,6 +42,12 @@ internal sealed class ProducePlan(
     /// <summary>Whether the connection's <see cref="BatchOrder"/> has the request's batches.</summary>
     private bool _isTracked;
 
+    /// <summary>Whether the broker is stopping. All partitions are redirected, or a client might repeat some.</summary>
+    private bool _isHandedOver;
+
+    /// <summary>Whether the client may be directed to the new leaders of its partitions.</summary>
+    public bool MayMove { get; init; }
+
     /// <summary>The watch of the request's connection; null on a fast store.</summary>
     public ProducerWatch? Watch { get; init; }
 
@@ -50,7 +55,7 @@ internal sealed class ProducePlan(
     public bool IsClockInDoubt { get; init; }
 
     /// <summary>The response as far as it is known.</summary>
-    public ProduceResponse Response { get; private set; } = new();
+    public ProduceResponse Response { get; } = new();
 
     /// <summary>
     /// Whether <see cref="EnterTransactionAsync"/> must ask the store about the transaction before anything is
@@ -73,13 +78,16 @@ internal sealed class ProducePlan(
     public void Judge(ProduceRequest request)
     {
         _isTracked = BatchOrder.IsTracked(request);
+
+        // A producer with acks=0 would not retry, so it is served until its connection closes.
+        _isHandedOver = request.Acks != 0 && context.Connection.Handover.TryRedirect();
         var topics = new ProduceResponse.TopicProduceResponse[request.TopicData.Length];
         for (var index = 0; index < topics.Length; index++)
         {
             topics[index] = JudgeTopic(request, request.TopicData[index]);
         }
 
-        Response = new ProduceResponse { Responses = topics };
+        Response.Responses = topics;
         MustEnterTransaction = _transaction is not null && !_transaction.TryEnter(isSplit: _parts.Exists(static part => part.Batches.Count == MaxBatchesPerCommand));
     }
 
@@ -242,9 +250,8 @@ internal sealed class ProducePlan(
         {
             Refuse(answer, ErrorCode.UnknownTopicOrPartition, null);
         }
-        else if (request.Acks != 0 && context.Connection.Handover.TryRedirect())
+        else if (_isHandedOver)
         {
-            // A producer with acks=0 would not retry, so it is served until its connection closes.
             Refuse(answer, ErrorCode.NotLeaderOrFollower, null);
         }
         else
@@ -304,7 +311,9 @@ internal sealed class ProducePlan(
         }
 
         var header = validation.Header;
-        if (Watch?.Redirects(context, topic, data.Index, header) == true)
+        var moved = new MovedBatches(recordAccess, context.Connection, Response, _isTracked, Watch is not null);
+        if (Watch?.Redirects(context, topic, data.Index, header) == true
+            || (MayMove && moved.Rejects(topic, header, answer)))
         {
             Refuse(answer, ErrorCode.NotLeaderOrFollower, null);
             return;
@@ -542,8 +551,8 @@ internal sealed class ProducePlan(
         var answer = batch.Answer;
         var response = reply.IsAppended ? ProduceRules.Response.AsDecided : ProduceRules.respond(
             reply, batch.Sequences, StandingOf(shard, batch, recordAccess.NowMs),
-            isLibrdkafka: ClientFamilies.Of(context) == ClientFamily.Librdkafka,
-            batch.IsTransactional || context.Connection.Software.Contains("kafka-java", StringComparison.Ordinal),
+            context.Connection.Has(Quirk.OvertakesOwnBatches),
+            batch.IsTransactional || context.Connection.Has(Quirk.BumpsEpochWhenOvertaken),
             recordAccess.MayLeadersMove);
         if (batch.Sequences.IsGuarded || !reply.IsAppended)
         {

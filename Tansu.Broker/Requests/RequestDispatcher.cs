@@ -92,6 +92,8 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
                 handler.Name, version, clientId, connection.RemoteAddress, frame.Length);
         }
 
+        connection.NoteRequest(apiKey, version, clientId);
+
         // Strangers share one tally, so that they cannot crowd out the clients that have logged in.
         connection.LastApi = handler.Name;
         connection.Sender = connection.Login is { IsDone: false }

@@ -119,8 +119,14 @@ internal sealed class BrokerRuntime(BrokerPorts ports) : IAsyncDisposable
             }
         }
 
+        using var balancing = StartBalancing(_open.Core.Cluster);
         return await _open.Ended.WaitAsync(stop);
     }
+
+    private ITimer? StartBalancing(Engine.Cluster cluster) =>
+        ports.Settings.Get(BrokerFlags.BalanceConnections) && cluster.Peers is { } peers
+            ? new ConnectionBalancer(cluster, peers, ports.Listeners, ports.Clock).Start()
+            : null;
 
     private async Task<ApiTable> PrepareAsync(BrokerCore broker)
     {

@@ -540,6 +540,16 @@ let NodeAliases =
          the producer opens more connections. 0 turns this off. Set the same value on all brokers."
     |> explained "See [producer tuning](../guides/producers.md)."
 
+let BalanceConnections =
+    flag
+        connections
+        "--balance-connections"
+        Kind.boolean
+        (Default "false")
+        "Whether a broker with far more than its share of a shared address's connections closes some after brokers \
+         were added, so that the load balancer spreads them. Set the same value on all brokers."
+    |> explained "See [adding brokers](../operations/high-availability.md#adding-brokers)."
+
 let ConnectionIdle =
     flag
         connections

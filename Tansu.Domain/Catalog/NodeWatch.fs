@@ -40,6 +40,20 @@ type NodeWatch = internal {
     /// The rack of each peer. A disconnected node stays until it renews, so a crash moves only its own partitions.
     Peers: Map<int, string | null>
     UnhealthySince: Map<int, TimeSpan>
+    /// The first and the last time that a broker without a connection has appended records.
+    UnconnectedWrites: struct (TimeSpan * TimeSpan) option
+}
+
+/// The nodes as a broker presents them at one time.
+[<NoComparison; NoEquality>]
+type NodeRoles = {
+    Advertised: Node[]
+    /// The ids of the nodes that may be leaders, coordinators or the controller.
+    Candidates: int[]
+    /// The ids of the nodes that may maintain shards and tables. Brokers agree on them even without connections.
+    Maintainers: int[]
+    /// Whether the roles are spread by partition and by group, instead of by shard.
+    IsSpread: bool
 }
 
 /// Decides which nodes are live and have roles, and when this broker renews its lease. See docs/internals/nodes.md.
@@ -50,6 +64,12 @@ module NodeWatch =
 
     let private connectingMs = 2000.0
     let private justLeftMs = 1000.0
+
+    /// A starting broker may append a few records before it connects.
+    let private competingAfterMs = 5000.0
+
+    /// An idle broker rarely reads a shard's log, so it remembers a competitor for this long.
+    let private competingForMs = 600_000.0
 
     /// The watch of a broker with this advertised address, before its first read of the metadata log.
     let start host port leasePeriod isOnlyBroker isReadingFree = {
@@ -64,6 +84,7 @@ module NodeWatch =
         Connected = Set.empty
         Peers = Map.empty
         UnhealthySince = Map.empty
+        UnconnectedWrites = None
     }
 
     let private isSelf watch (node: Node) =
@@ -156,7 +177,12 @@ module NodeWatch =
         | Some last when obj.ReferenceEquals(last, nodes) -> watch
         | _ ->
             let next = Map.fold (learnNode now wallClockMs writtenAtMs isLeaving) watch nodes
-            { next with LastRead = Some nodes; Recent = findRecent now next }
+            let next = { next with LastRead = Some nodes; Recent = findRecent now next }
+
+            if List.forall (isPeer next) (liveOthers now next) then
+                { next with UnconnectedWrites = None }
+            else
+                next
 
     /// A node has a rack only if all its brokers have the same.
     let private connect watch (struct (id, rack: string | null)) =
@@ -168,7 +194,27 @@ module NodeWatch =
     /// Takes in the node and rack of each connected broker.
     let learnConnections brokers watch =
         let next = Array.fold connect { watch with Connected = Set.empty } brokers
-        { next with Recent = Set.union next.Recent next.Connected }
+        let hasNew = not (next.Connected.IsSubsetOf watch.Connected)
+
+        {
+            next with
+                Recent = Set.union next.Recent next.Connected
+                UnconnectedWrites = if hasNew then None else next.UnconnectedWrites
+        }
+
+    let private recentWrites (now: TimeSpan) watch =
+        watch.UnconnectedWrites
+        |> Option.filter (fun (struct (_, last)) -> (now - last).TotalMilliseconds < competingForMs)
+
+    /// Notes that a broker without a connection to this one has appended records to a shard.
+    let learnUnconnectedWrite now watch =
+        match recentWrites now watch with
+        | Some(first, _) -> { watch with UnconnectedWrites = Some(struct (first, now)) }
+        | None -> { watch with UnconnectedWrites = Some(struct (now, now)) }
+
+    let private hasCompetitor now watch =
+        recentWrites now watch
+        |> Option.exists (fun (struct (first, last)) -> (last - first).TotalMilliseconds >= competingAfterMs)
 
     /// Takes in the node of each broker, and whether that broker is unhealthy. A node needs one healthy broker.
     let learnHealth now (brokers: struct (int * bool)[]) watch =
@@ -214,17 +260,17 @@ module NodeWatch =
         |> List.filter (isConfirmed watch >> not)
         |> List.map _.Node
 
-    /// The nodes to advertise, the ids of those that may have roles, and whether leadership is spread by partition.
     /// Unhealthy nodes are omitted, unless no other can have the roles. This broker's node must be registered.
     let roles now isWithdrawn isLeaving watch =
         let self = (trySelf watch).Value
         let live = liveOthers now watch
 
-        // Clients cache leaders for minutes, so a node that is about to connect must not end the spreading.
+        let hasPeer = List.exists (isPeer watch) live
+
         let isConnecting (one: WatchedNode) =
-            not (isPeer watch one)
+            hasPeer
+            && not (isPeer watch one)
             && (now - one.LiveSince).TotalMilliseconds < connectingMs
-            && List.exists (isPeer watch) live
 
         let others =
             live |> List.filter (fun one -> isConfirmed watch one && not (isConnecting one))
@@ -244,10 +290,21 @@ module NodeWatch =
             |> Array.ofList
             |> Array.sortBy _.Id
 
-        let isSpread =
-            not others.IsEmpty && (isWithdrawn || List.forall (isPeer watch) others)
+        // An unconnected node gets no clients. But if it has some already, one node per shard ends the competition.
+        let connected = List.filter (isPeer watch) others
 
-        struct (usable live, usable others |> Array.map _.Id, isSpread)
+        let skipsUnconnected =
+            not (isWithdrawn || connected.IsEmpty || hasCompetitor now watch)
+            && (not hasHealthy || List.exists isHealthy (self :: connected))
+
+        let serving = if skipsUnconnected then connected else others
+
+        {
+            Advertised = usable live
+            Candidates = usable serving |> Array.map _.Id
+            Maintainers = usable others |> Array.map _.Id
+            IsSpread = not serving.IsEmpty && (isWithdrawn || List.forall (isPeer watch) serving)
+        }
 
     /// The nodes that have left or become unhealthy within the last second, except those that are still advertised.
     let justLeft (now: TimeSpan) (advertised: Node[]) watch = [|

@@ -96,5 +96,8 @@ module Placement =
     /// The controller, which is the leader of the catalog.
     let controller (liveNodeIds: int[]) = leaderOfLog "catalog" liveNodeIds
 
+    /// The node for a group, a transactional id or a client, among nodes that hand their commands to one writer.
+    let nodeOfKey (key: string) (liveNodeIds: int[]) = leaderOfLog key liveNodeIds
+
     /// The shard of a group or a transactional id. Stored data depends on it, so it must never change.
     let shardOfKey (shardCount: int) (key: string) = int (hashOf key % uint64 shardCount)

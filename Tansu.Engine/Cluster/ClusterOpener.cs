@@ -236,6 +236,7 @@ internal static class ClusterOpener
 
         var catalogLog = new CatalogLog(opened, guard, shards, options.StoreTimeline) { Backlogs = backlogs };
         shardOpener.CatalogLog = catalogLog;
+        shardOpener.OnUnconnectedWrite = registry.LearnUnconnectedWrite;
         RollbackRecovery? recovery = null;
         if (!options.IsReadOnly)
         {

@@ -85,6 +85,9 @@ internal sealed class ShardOpener(
     /// <summary>The catalog, whose restores pause groups. Set it before the first request.</summary>
     public CatalogLog? CatalogLog { get; set; }
 
+    /// <summary>Is called when a broker without a connection to this one has appended records.</summary>
+    public Action? OnUnconnectedWrite { get; set; }
+
     /// <summary>Opens a shard in memory, for the groups of a broker that cannot write to its store.</summary>
     public Task<ClusterShard> OpenLocalAsync(CancellationToken cancellationToken)
     {
@@ -117,6 +120,13 @@ internal sealed class ShardOpener(
         var runs = new RunReader(reader.Index, _runIndexes, _runBlocks);
         var archive = new ShardArchive(replica, runs, Settings, Clock, options);
         replica.LoadWith(archive);
+        observer.OnEntryOfOther = events =>
+        {
+            if (replicaOptions.Peers?.Find(replica.WriterId) is null && events.Any(static one => one.IsBatchAppended))
+            {
+                OnUnconnectedWrite?.Invoke();
+            }
+        };
         observer.Groups = new GroupCoordinator(replica, new GroupCoordinatorOptions
         {
             InitialRebalanceDelay = options.GroupInitialRebalanceDelay,

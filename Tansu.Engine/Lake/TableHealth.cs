@@ -55,7 +55,7 @@ public sealed record TableHealth(
             topic,
             LakeRules.configOf(configs),
             report,
-            LakeRules.writerOf(catalog, nodes.Candidates, topic).TryGet(out var writer) ? writer : null,
+            LakeRules.writerOf(catalog, nodes.Maintainers, topic).TryGet(out var writer) ? writer : null,
             lag,
             expired,
             LakeRules.behindMs(catalog, nowMs, topic),

@@ -118,7 +118,7 @@ internal sealed class TableKeeper : IAsyncDisposable
             }
         }
 
-        _former.Look(_catalog.State, _nodes.Live.Candidates, stopping);
+        _former.Look(_catalog.State, _nodes.Live.Maintainers, stopping);
         ReadOthersRecords(own);
         foreach (var (topic, _) in own.Where(table => !_jobs.ContainsKey(table.Topic.Id)))
         {
@@ -167,7 +167,7 @@ internal sealed class TableKeeper : IAsyncDisposable
             return [];
         }
 
-        var live = _nodes.Live.Candidates;
+        var live = _nodes.Live.Maintainers;
         return Array.FindAll(
             _tables, table => LakeRules.writerOf(catalog, live, table.Topic).TryGet(out var id) && id == _options.NodeId);
     }

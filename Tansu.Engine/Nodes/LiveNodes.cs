@@ -8,15 +8,16 @@ namespace Tansu.Engine.Nodes;
 /// roles that clients are told are hints.
 /// </summary>
 /// <param name="All">Nodes that clients are told of, by id. Nodes that are unwell are not among them.</param>
-/// <param name="Candidates">Ids of the nodes that may have a role; never empty.</param>
+/// <param name="Candidates">Ids of the nodes to which clients are sent; never empty.</param>
 /// <param name="ShardCount">Number of shards of the cluster.</param>
-public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int ShardCount)
+/// <param name="Maintainers">Ids of the nodes that may maintain shards and tables, even if unconnected.</param>
+public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int ShardCount, int[] Maintainers)
 {
-    private readonly Lazy<int[]> _ofShards = new(() => Placement.leaders(ShardCount, Candidates));
+    private readonly Lazy<int[]> _ofShards = new(() => Placement.leaders(ShardCount, Maintainers));
 
     /// <summary>
-    /// Whether this broker is linked with all other candidates. Leaders are then spread by partition and by zone.
-    /// Otherwise one node leads a whole shard, because two brokers would race for each entry of its log.
+    /// Whether this broker is linked with all other candidates. Roles are then spread by partition, by group and
+    /// by zone. Otherwise one node leads a whole shard, because two brokers would race for each entry of its log.
     /// </summary>
     public bool IsSpread { get; init; }
 
@@ -36,11 +37,12 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
     /// <summary>The node named to clients as controller.</summary>
     public Node Controller => Find(Placement.controller(Candidates));
 
-    /// <summary>The node that runs a shard's passes and timeouts, and reports its metrics.</summary>
+    /// <summary>The node that runs a shard's passes and timeouts, reports its metrics and lists its groups.</summary>
     public Node HousekeeperOf(int shard) => Find(OfShard(shard));
 
-    /// <summary>The node named to clients as coordinator of a shard's groups and transactional ids.</summary>
-    public Node CoordinatorOf(int shard) => Find(OfShard(shard));
+    /// <summary>The node named to clients as coordinator of a group or a transactional id in a shard.</summary>
+    public Node CoordinatorOf(string key, int shard) =>
+        Find(IsSpread ? Placement.nodeOfKey(key, Candidates) : OfShard(shard));
 
     /// <summary>The ids of the nodes named to clients as leaders of a topic's partitions.</summary>
     /// <param name="topic">The topic.</param>
@@ -57,7 +59,7 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
     /// the same nodes if the zone is not among <see cref="Zones"/>.
     /// </summary>
     public LiveNodes InZone(string? zone) => zone is not null && Zones.Contains(zone)
-        ? new LiveNodes(All, Array.FindAll(Candidates, id => RackOf(id) == zone), ShardCount)
+        ? new LiveNodes(All, Array.FindAll(Candidates, id => RackOf(id) == zone), ShardCount, Maintainers)
         {
             IsSpread = true,
             JustLeft = JustLeft,
@@ -70,35 +72,38 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
     /// Lists nodes that share an address as one. KafkaJS and older librdkafka cannot tell such nodes apart, and no
     /// client can choose among them.
     /// </summary>
-    /// <param name="firstAt">Returns the node that stands for all those with a node's address.</param>
+    /// <param name="firstAt">Returns the node that stands for all that have or had a node's address.</param>
     internal LiveNodes OnePerAddress(Func<Node, Node> firstAt)
     {
         var groups = All.ToLookup(static node => (node.Host, node.Port));
-        Node[] justLeft = [.. JustLeft.Where(node => !groups.Contains((node.Host, node.Port)))];
-        if (groups.Count == All.Count)
-        {
-            return this with { JustLeft = justLeft };
-        }
-
         var all = new SortedList<int, Node>();
         var candidates = new SortedSet<int>();
+        var maintainers = new SortedSet<int>();
         var racks = new Dictionary<int, string?>(Racks);
         foreach (var group in groups)
         {
-            var listed = group.Count() == 1 ? group.First() : firstAt(group.First());
-            var ofCandidates = group.Select(static node => node.Id).Intersect(Candidates).Select(RackOf).ToHashSet();
+            var listed = firstAt(group.First());
+            int[] ids = [.. group.Select(static node => node.Id)];
+            var inUse = ids.Intersect(Candidates).ToList();
+            var ownRacks = (inUse.Count > 0 ? inUse : [.. ids]).Select(RackOf).ToHashSet();
             all[listed.Id] = listed;
-            racks[listed.Id] = ofCandidates.Count == 1 ? ofCandidates.First() : null;
-            if (ofCandidates.Count > 0)
+            racks[listed.Id] = ownRacks.Count == 1 ? ownRacks.First() : null;
+            if (inUse.Count > 0)
             {
                 candidates.Add(listed.Id);
             }
+
+            if (ids.Intersect(Maintainers).Any())
+            {
+                maintainers.Add(listed.Id);
+            }
         }
 
-        return new LiveNodes([.. all.Values], [.. candidates], ShardCount)
+        var justLeft = JustLeft.Where(node => !groups.Contains((node.Host, node.Port))).Select(firstAt);
+        return new LiveNodes([.. all.Values], [.. candidates], ShardCount, [.. maintainers])
         {
             IsSpread = IsSpread,
-            JustLeft = justLeft,
+            JustLeft = [.. justLeft.DistinctBy(static node => node.Id)],
             Racks = racks,
         };
     }
@@ -115,7 +120,7 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
 
     /// <summary>The node of a shard, which may have been added since this moment.</summary>
     private int OfShard(int shard) =>
-        (shard < ShardCount ? _ofShards.Value : Placement.leaders(shard + 1, Candidates))[shard];
+        (shard < ShardCount ? _ofShards.Value : Placement.leaders(shard + 1, Maintainers))[shard];
 
     private Node Find(int nodeId) => All.First(node => node.Id == nodeId);
 }

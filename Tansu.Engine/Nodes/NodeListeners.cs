@@ -37,7 +37,7 @@ internal sealed class NodeListeners(int selfId, Addresses own)
             {
                 All = [.. nodes.All.Select(node => AddressOf(listener, node, catalog))],
                 JustLeft = [.. nodes.JustLeft.Select(node => AddressOf(listener, node, catalog))],
-            }).OnePerAddress(shared => FirstAt(listener, shared, catalog));
+            }).OnePerAddress(FirstAt(listener, catalog));
 
     /// <summary>Whether another of these nodes advertises this broker's address for a further listener.</summary>
     public bool IsShared(string listener, LiveNodes nodes, CatalogState catalog) =>
@@ -55,10 +55,17 @@ internal sealed class NodeListeners(int selfId, Addresses own)
     private static FSharpMap<string, (string Host, int Port)> MapOf(Addresses listeners) =>
         Maps.Of(listeners.Select(static listener => (listener.Key, listener.Value)));
 
-    /// <summary>The first node that ever had an address, so that restarts do not change the id for clients.</summary>
-    private Node FirstAt(string listener, Node shared, CatalogState catalog) => catalog.Nodes.Values
-        .Select(node => AddressOf(listener, node, catalog))
-        .FirstOrDefault(node => (node.Host, node.Port) == (shared.Host, shared.Port), shared);
+    /// <summary>Finds the first node that ever had an address, so that restarts do not change its id.</summary>
+    private Func<Node, Node> FirstAt(string listener, CatalogState catalog)
+    {
+        var first = new Dictionary<(string, int), Node>();
+        foreach (var node in catalog.Nodes.Values.Select(node => AddressOf(listener, node, catalog)))
+        {
+            first.TryAdd((node.Host, node.Port), node);
+        }
+
+        return node => first.GetValueOrDefault((node.Host, node.Port), node);
+    }
 
     private bool HasOwnAddress(string listener, Node node, CatalogState catalog) =>
         own.TryGetValue(listener, out var address)

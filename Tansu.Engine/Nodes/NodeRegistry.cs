@@ -56,6 +56,9 @@ public sealed class NodeRegistry(NodeWatch initial, TimeProvider clock)
     public void LearnLinks(IEnumerable<(int NodeId, string? Rack)> brokers) =>
         Change(watch => NodeWatchModule.learnConnections([.. brokers], watch));
 
+    /// <inheritdoc cref="NodeWatchModule.learnUnconnectedWrite"/>
+    public void LearnUnconnectedWrite() => Change(watch => NodeWatchModule.learnUnconnectedWrite(Now, watch));
+
     /// <inheritdoc cref="NodeWatchModule.learnHealth"/>
     public void LearnHealth(IEnumerable<(int NodeId, bool IsUnwell)> brokers) =>
         Change(watch => NodeWatchModule.learnHealth(Now, [.. brokers], watch));
@@ -74,11 +77,11 @@ public sealed class NodeRegistry(NodeWatch initial, TimeProvider clock)
     {
         var watch = _watch;
         var now = Now;
-        var (advertised, candidates, isSpread) = NodeWatchModule.roles(now, IsWithdrawn, IsLeaving, watch);
-        return new LiveNodes(advertised, candidates, ShardCount)
+        var roles = NodeWatchModule.roles(now, IsWithdrawn, IsLeaving, watch);
+        return new LiveNodes(roles.Advertised, roles.Candidates, ShardCount, roles.Maintainers)
         {
-            IsSpread = isSpread,
-            JustLeft = NodeWatchModule.justLeft(now, advertised, watch),
+            IsSpread = roles.IsSpread,
+            JustLeft = NodeWatchModule.justLeft(now, roles.Advertised, watch),
             Racks = NodeWatchModule.racks(Rack, watch),
         };
     }

@@ -29,6 +29,9 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
     /// <summary>Marks the shard's log; null until the shard is open, and for a store without marks.</summary>
     public LogGuard? Guard { get; set; }
 
+    /// <summary>Receives the events of other brokers' entries; null until the shard is open.</summary>
+    public Action<IReadOnlyList<ShardEvent>>? OnEntryOfOther { get; set; }
+
     public void OnAppending(long entryNumber, IReadOnlyList<ShardEvent> events, IReadOnlyList<WrittenPayload> written)
     {
         _kept.ForEach(static kept => kept.Dispose());
@@ -62,6 +65,10 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
         Deletions?.Learn(events);
         Groups?.OnPublished(events, isOwn);
         Guard?.OnPublished();
+        if (!isOwn)
+        {
+            OnEntryOfOther?.Invoke(events);
+        }
     }
 
     public void OnSkipped()

@@ -139,6 +139,7 @@ let private rows = [
     row "--max-connections" BrokerFlags.MaxConnections (Nullable()) "100" (Nullable 100)
     row "--max-connections-per-ip" BrokerFlags.MaxConnectionsPerIp 2147483647 "10" 10
     row "--node-aliases" BrokerFlags.NodeAliases 32 "0" 0
+    row "--balance-connections" BrokerFlags.BalanceConnections false "true" true
     row "--slow-client-ms" BrokerFlags.SlowClient (ms 60000) "5000" (ms 5000)
     row "--slow-request-ms" BrokerFlags.SlowRequest (ms 0) "5000" (ms 5000)
     row "--connection-idle-ms" BrokerFlags.ConnectionIdle (ms 600000) "5000" (ms 5000)
@@ -316,6 +317,7 @@ let private badValues = [
     "--max-connections", "MAX_CONNECTIONS", [ "0"; "-1"; "many" ], "from 1"
     "--node-aliases", "NODE_ALIASES", [ "257"; "1.5" ], "from 0"
     "--max-connections-per-ip", "MAX_CONNECTIONS_PER_IP", [ "0"; "1.5" ], "from 1"
+    "--balance-connections", "BALANCE_CONNECTIONS", [ "maybe" ], "true"
     "--slow-client-ms", "SLOW_CLIENT_MS", [ "999"; "1ms" ], "from 1000"
     "--slow-request-ms", "SLOW_REQUEST_MS", [ "-1"; "-1s" ], "from 0"
     "--connection-idle-ms", "CONNECTION_IDLE_MS", [ "999" ], "from 1000"

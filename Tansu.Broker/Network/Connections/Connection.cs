@@ -13,6 +13,7 @@ namespace Tansu.Broker.Network;
 internal sealed class Connection
 {
     private static readonly TimeSpan LookForClientEvery = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan LingerTime = TimeSpan.FromMilliseconds(100);
 
     private readonly ConnectionInfo _info;
     private readonly RequestGate _gate;
@@ -22,6 +23,7 @@ internal sealed class Connection
     private readonly ConnectionTickets? _tickets;
     private readonly SharedReads _reads = new();
     private volatile IRequestProcessor _processor;
+    private volatile bool _lingers;
     private bool _isRecognized;
 
     /// <summary>
@@ -79,6 +81,9 @@ internal sealed class Connection
 
     /// <summary>Whether the client waits for the outcome of its records.</summary>
     public bool IsProducing => IsBusy && _newestApi == ProduceRequest.ApiKey;
+
+    /// <summary>Whether the newest request produces or fetches.</summary>
+    public bool CarriesRecords => _newestApi == ProduceRequest.ApiKey || _newestApi == FetchRequest.ApiKey;
 
     /// <summary>Whether another processor can go on with the connection.</summary>
     public bool CanMove => !IsBusy && !_info.Commands.IsBroken && _info.Login?.Exchange is null;
@@ -150,6 +155,12 @@ internal sealed class Connection
             }
         }
 
+        if (_lingers)
+        {
+            // Closing with unread requests resets the connection, which may discard the last responses.
+            await Task.Delay(LingerTime, _options.TimeProvider).ConfigureAwait(false);
+        }
+
         if (Wire.Tls is not null && writing.IsCompleted)
         {
             await CloseAsync(Wire.Tls).ConfigureAwait(false);
@@ -158,6 +169,13 @@ internal sealed class Connection
         Wire.Abort();
         await writing.ConfigureAwait(false);
         Wire.Reader.Dispose();
+    }
+
+    /// <summary>Closes the connection once the client has had time to read all pending responses.</summary>
+    public void CloseGently()
+    {
+        _lingers = true;
+        Wire.Stop();
     }
 
     /// <summary>Closes the connection, because others need its memory.</summary>

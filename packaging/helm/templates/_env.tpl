@@ -66,7 +66,7 @@
 {{- end }}
 {{- end -}}
 
-{{/* All variables: the chart's own, two defaults that `env` may replace, and those of `env`. */}}
+{{/* All variables: the chart's own, the defaults that `env` may replace, and those of `env`. */}}
 {{- define "tansu.env" -}}
 {{- $own := include "tansu.ownEnv" . -}}
 {{- $env := .Values.env | default dict -}}
@@ -75,6 +75,11 @@
 {{- /* Kubernetes copies the node's label to the pod. Without the label the variable is empty, which means no rack. */}}
 - name: BROKER_RACK
   valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+{{- end }}
+{{- if and .Values.autoscaling.enabled (ne .Values.advertise "pod") (not (hasKey $env "BALANCE_CONNECTIONS")) }}
+{{- /* A Service balances only new connections, so added pods would stay idle. */}}
+- name: BALANCE_CONNECTIONS
+  value: "true"
 {{- end }}
 {{- if and .Values.auth.enabled (not .Values.tls.existingSecret) (not (hasKey $env "SASL_ENABLED_MECHANISMS")) }}
 {{- /* PLAIN would send passwords unencrypted. */}}

@@ -53,7 +53,10 @@ let private once =
 
             let spare = desk.Broker.Messages.HeldBytes - bytes[0].Length
             Expect.isTrue (spare >= 0L && spare < 100L) "counted once"
-            let others = Tansu.Engine.Nodes.LiveNodes(nodes.All, [| -1 |], nodes.ShardCount)
+
+            let others =
+                Tansu.Engine.Nodes.LiveNodes(nodes.All, [| -1 |], nodes.ShardCount, [| -1 |])
+
             Expect.isFalse (uses.Head.Shows(shown, others, 12s)) "not with other leaders"
             uses |> List.iter _.Dispose()
             Expect.equal desk.Broker.Messages.HeldBytes 0L "given back"

@@ -80,6 +80,14 @@ let private sharedAddress =
                     hello.ClusterId <- metadata.ClusterId
                     let! response = desk.Ask<_, ApiVersionsResponse>(hello, 5)
                     Expect.equal response.ErrorCode expected $"a client that expects node {nodeId}"
+
+            do! one.Broker.Cluster.LeaveAsync(TimeSpan.FromSeconds 10.0)
+            let! _ = other.Broker.Topics.CatchUpCatalogAsync()
+            let! alone = other.Ask<_, MetadataResponse>(MetadataRequest(Topics = topics), 12)
+            Expect.equal [ for node in other.Broker.Cluster.Nodes.All -> node.Id ] [ 2 ] "one node is left"
+            Expect.equal [ for broker in alone.Brokers -> broker.NodeId ] [ 1 ] "the address keeps its id"
+            let! listed = other.Ask<_, ListGroupsResponse>(ListGroupsRequest(), 4)
+            Expect.equal listed.Groups.Length 1 "and its groups"
         })
 
 let private addresses =
@@ -183,7 +191,7 @@ let private warnings host (clients: string list) =
                 Address = address
             )
 
-        warning.Check(info, LiveNodes([| node |], [| 1 |], 1))
+        warning.Check(info, LiveNodes([| node |], [| 1 |], 1, [| 1 |]))
 
     lines.AtLeast LogEventLevel.Warning
 

@@ -33,7 +33,7 @@ let private gather (rig: Rig) =
 
         return [|
             for shard in 0 .. shards - 1 ->
-                let port = nodes[0].Desk.Broker.Cluster.Nodes.CoordinatorOf(shard).Port
+                let port = nodes[0].Desk.Broker.Cluster.Nodes.HousekeeperOf(shard).Port
                 nodes[port - 9092]
         |]
     }

@@ -30,10 +30,8 @@ type private Broker(log: Log, host: string) =
     member _.Id = (log.State.Nodes.Values |> Seq.find (fun node -> node.Host = host)).Id
 
     member this.Roles =
-        let struct (advertised, candidates, _) =
-            NodeWatch.roles this.Now false this.IsLeaving this.Watch
-
-        [ for node in advertised -> node.Id ], List.ofArray candidates
+        let roles = NodeWatch.roles this.Now false this.IsLeaving this.Watch
+        [ for node in roles.Advertised -> node.Id ], List.ofArray roles.Candidates
 
     member this.Read() =
         let wallClockMs = log.TrueTimeMs + this.SkewMs
@@ -197,7 +195,7 @@ let tests =
             let broker = (settled (Log false) [ "a"; "b"; "c" ]).Head
             let health = [| struct (1, first); struct (2, second); struct (3, third) |]
             let watch = NodeWatch.learnHealth broker.Now health broker.Watch
-            let struct (_, candidates, _) = NodeWatch.roles broker.Now isWithdrawn false watch
+            let candidates = (NodeWatch.roles broker.Now isWithdrawn false watch).Candidates
             let isExcluded = [ first || isWithdrawn; second; third ]
             let healthy = [| 1..3 |] |> Array.filter (fun id -> not isExcluded[id - 1])
             Expect.equal candidates (if healthy.Length = 0 then [| 1..3 |] else healthy) "candidates"

@@ -27,6 +27,24 @@ let private onS3 (mock: S3Mock.S3Mock) = [
 let private linkLine = "Inter-broker listener advertised as"
 
 let rows = [
+    row "--balance-connections" "closes some connections when a broker joins the address"
+    <| fun given ->
+        use mock = new S3Mock.S3Mock(S3Mock.ordinary)
+        let flags = [ "--advertised-listener-url"; "tcp://127.0.0.1:1" ] @ given "true"
+        use first = new FlaggedBroker(flags, onS3 mock)
+        let callers = List.init 8 (fun _ -> first.Connect())
+
+        let hello =
+            ApiVersionsRequest(ClientSoftwareName = "librdkafka", ClientSoftwareVersion = "2.16.0")
+
+        for caller in callers do
+            caller.Ask<ApiVersionsResponse>(RawClients.frame hello 3) |> ignore
+
+        let isOpen (caller: Caller) = isServed (fun () -> caller.Produce 10)
+        Expect.all callers isOpen "with one broker"
+        use _second = new FlaggedBroker(flags, onS3 mock)
+        soon "a closed connection" (fun () -> List.contains false (List.map isOpen callers))
+
     row "--link-url" "is where other brokers link; a directory and the value none have no port"
     <| fun given ->
         use mock = new S3Mock.S3Mock(S3Mock.ordinary)

@@ -217,7 +217,7 @@ let private link (registry: NodeRegistry) (brokers: (int * string) list) =
 
 let private linking =
     testList "leaders are spread" [
-        testCase "only while all other nodes are linked, but a new one has two seconds for that"
+        testCase "over the connected nodes, unless an unconnected broker keeps appending records"
         <| fun () ->
             let time, registry = withAnother ()
             Expect.isFalse (registry.Live().IsSpread) "not linked"
@@ -227,7 +227,17 @@ let private linking =
             Expect.equal (registry.Live().IsSpread, candidates registry) (true, [ 1; 2 ]) "a third has just come"
             time.Advance(seconds 2.0)
             learn registry [ 1, 1000L; 2, 1000L; 3, 1001L ]
-            Expect.equal (registry.Live().IsSpread, candidates registry) (false, [ 1; 2; 3 ]) "it has no link"
+            Expect.equal (registry.Live().IsSpread, candidates registry) (true, [ 1; 2 ]) "it has no connection"
+            Expect.equal (registry.Live().Maintainers) [| 1; 2; 3 |] "all brokers agree on the maintenance owners"
+            registry.LearnUnconnectedWrite()
+            Expect.isTrue (registry.Live().IsSpread) "a starting broker may append before it connects"
+            time.Advance(seconds 5.0)
+            learn registry [ 1, 1001L; 2, 1001L; 3, 1002L ]
+            registry.LearnUnconnectedWrite()
+            Expect.equal (registry.Live().IsSpread, candidates registry) (false, [ 1; 2; 3 ]) "it competes"
+            link registry [ 2, null; 3, null ]
+            learn registry [ 1, 1001L; 2, 1001L; 3, 1002L; 4, 1000L ]
+            Expect.equal (registry.Live().IsSpread, candidates registry) (true, [ 1; 2; 3 ]) "it has connected"
 
         testCase "also while a node is silent, until its renewal shows that only the link is cut"
         <| fun () ->

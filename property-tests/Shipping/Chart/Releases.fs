@@ -61,6 +61,7 @@ let private isValid (cluster: Cluster) =
         [
             "service.type=NodePort,service.host=nodes,service.nodePort=30092", [ "://nodes:30092"; "nodePort: 30092" ]
             "service.type=LoadBalancer,service.host=balancer", [ "externalTrafficPolicy: Local" ]
+            "autoscaling.enabled=true", [ "BALANCE_CONNECTIONS" ]
             "fullnameOverride=kafka", [ "://kafka.shop.svc:9092"; "name: kafka-metrics" ]
             "store.standbyUrl=s3://eu?env=EU,store.standbyExistingSecret=eu", [ "STANDBY_STORE"; "prefix: EU_" ]
             "env.LAKE_CATALOG_PROPERTIES=credential=id:${LOGIN}", [ "id:${LOGIN}" ]

@@ -23,7 +23,7 @@ let private nodesAt (host: string) count =
         for id in 1..count -> { Id = id; Host = host; Port = 9092; LeaseUntilMs = 0L }
     |]
 
-    LiveNodes(all, [| 1..count |], 1, IsSpread = (count > 1))
+    LiveNodes(all, [| 1..count |], 1, [| 1..count |], IsSpread = (count > 1))
 
 /// Load of a producer: the requests that it has under way, and their time.
 type private Load = { window: int; commitMs: int; partitions: int; producerId: int64; records: int; bytes: int -> int }
@@ -538,8 +538,9 @@ let private naming = [
                 "librdkafka 99999999999.1", Some true
                 "kgo 1.18.0", None
             ] do
-            let named = Some software |> Option.filter ClientFamilies.NamesLibrdkafka
-            Expect.equal (Option.map ClientFamilies.NeedsOwnHosts named) needsOwnHosts software)
+            let quirks = ClientTraits(software).Quirks()
+            let aliased = Some quirks |> Option.filter _.HasFlag(Quirk.NeedsAliases)
+            Expect.equal (aliased |> Option.map _.HasFlag(Quirk.MergesEqualAddresses)) needsOwnHosts software)
 
     testCase "an old librdkafka gets a spelling for each alias, as far as there are any" (fun () ->
         for host, hasTls, count, first in

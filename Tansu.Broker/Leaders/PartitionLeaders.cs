@@ -1,8 +1,9 @@
 using Tansu.Broker.Access;
+using Tansu.Broker.Network;
 using Tansu.Domain;
 using Tansu.Engine.Nodes;
 
-namespace Tansu.Broker.Handlers;
+namespace Tansu.Broker.Leaders;
 
 /// <summary>
 /// The leader and replicas of each partition, for one response. A manual assignment, or else placement, picks them
@@ -52,6 +53,17 @@ internal sealed class PartitionLeaders(TopicAccess broker, LiveNodes nodes)
 
         return replicas;
     }
+
+    /// <summary>The leader with its address.</summary>
+    public LeaderHint HintOf(Topic topic, int partition)
+    {
+        var id = Of(topic, partition);
+        return new(nodes.All[Array.IndexOf(_ids, id)], nodes.RackOf(id), Epoch);
+    }
+
+    /// <summary>The replica from which a consumer in a rack reads; null if the rack has none.</summary>
+    public int? ReplicaIn(string rack, Topic topic, int partition) =>
+        ReplicasOf(topic, partition).Where(id => nodes.RackOf(id) == rack).Cast<int?>().FirstOrDefault();
 
     /// <summary>The most replicas that a partition has for the sake of zones.</summary>
     public static int MostForZones(LiveNodes nodes) => nodes.Zone is null ? nodes.Zones.Count() + 1 : 1;

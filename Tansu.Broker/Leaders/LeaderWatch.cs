@@ -1,0 +1,126 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Network;
+using Tansu.Broker.Requests;
+using Tansu.Domain;
+using Tansu.Domain.Clients;
+using Tansu.Engine.Nodes;
+
+namespace Tansu.Broker.Leaders;
+
+/// <summary>
+/// Observes the nodes for <see cref="Balancing"/> while clients produce or fetch, and gives their connections the
+/// settled leaders. Thread-safe.
+/// </summary>
+internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
+{
+    /// <summary>The time for which connections share one observation.</summary>
+    private static readonly TimeSpan ObserveEvery = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>Cached leaders are dropped this often, since they include those of deleted topics.</summary>
+    private static readonly TimeSpan CacheTime = TimeSpan.FromMinutes(1);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<string, LiveNodes> _nodesByListener = [];
+    private readonly Dictionary<(string Listener, string? Zone), Leaders> _leaders = [];
+    private Stability _stability = Balancing.unobserved();
+    private TimeSpan? _observedAt;
+    private TimeSpan _cachedAt;
+
+    private TimeSpan Now => topics.TimeProvider.GetElapsedTime(0);
+
+    /// <summary>The moves of a request's connection; null if its client must not be moved.</summary>
+    public LeaderMoves? MovesOf(RequestContext context)
+    {
+        if (context.Connection.Has(Quirk.FailsWhenMoved))
+        {
+            return null;
+        }
+
+        var moves = context.Connection.Moves;
+        if (moves.IsLookDue)
+        {
+            var (change, leaders) = Look(context);
+            moves.Learn(change, leaders);
+        }
+
+        return moves;
+    }
+
+    private (int Change, Leaders? Leaders) Look(RequestContext context)
+    {
+        lock (_lock)
+        {
+            var change = _observedAt > Now - ObserveEvery ? Balancing.changes(_stability) : Observe();
+            if (!Balancing.isSettled(Now, _stability))
+            {
+                return (change, null);
+            }
+
+            var listener = context.Connection.Listener;
+            if (!_nodesByListener.TryGetValue(listener, out var all))
+            {
+                _nodesByListener[listener] = all = cluster.NodesBehind(listener);
+            }
+
+            if (!all.IsSpread || all.Candidates.Length == 1)
+            {
+                return (change, null);
+            }
+
+            var nodes = ClientZone.Narrow(all, context, topics.Settings);
+            if (!_leaders.TryGetValue((listener, nodes.Zone), out var leaders))
+            {
+                leaders = new(this, change, nodes, new(topics, nodes), cluster.OwnIdBehind(listener));
+                _leaders[(listener, nodes.Zone)] = leaders;
+            }
+
+            return (change, leaders);
+        }
+    }
+
+    /// <summary>Looks at the nodes, and returns the number of their latest change.</summary>
+    private int Observe()
+    {
+        lock (_lock)
+        {
+            var nodes = cluster.Nodes;
+            var before = _stability;
+            _observedAt = Now;
+            _stability = Balancing.observe(Now, nodes.IsSpread ? nodes.Candidates : [cluster.Self.Id], before);
+            if (_stability != before || Now - _cachedAt > CacheTime)
+            {
+                _cachedAt = Now;
+                _nodesByListener.Clear();
+                _leaders.Clear();
+            }
+
+            return Balancing.changes(_stability);
+        }
+    }
+
+    private sealed class Leaders(LeaderWatch watch, int change, LiveNodes nodes, PartitionLeaders leaders, int ownId)
+        : ISettledLeaders
+    {
+        private readonly Lock _lock = new();
+
+        public bool IsCurrent() => watch.Observe() == change;
+
+        public bool IsElsewhere(Topic topic, int partition, string rack)
+        {
+            lock (_lock)
+            {
+                var readsReplicas = rack.Length > 0 && nodes.Zone is null;
+                return leaders.Of(topic, partition) != ownId
+                    && !(readsReplicas && leaders.ReplicaIn(rack, topic, partition) == ownId);
+            }
+        }
+
+        public LeaderHint HintOf(Topic topic, int partition)
+        {
+            lock (_lock)
+            {
+                return leaders.HintOf(topic, partition);
+            }
+        }
+    }
+}
