@@ -24,6 +24,7 @@ let tests =
         Rooms.tests
         Writers.tests
         AliasLaws.tests
+        BalancingLaws.tests
         LifeCycles.tests
         StartupSequences.tests
         Laws.tests

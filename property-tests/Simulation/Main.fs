@@ -10,6 +10,7 @@ let tests () = [
     JobQueue.background (Tier.ci Simulation.LeaseRaceTests.tests)
     JobQueue.background (Tier.ci Simulation.FullQueues.tests)
     Tier.ci Simulation.Handovers.tests
+    JobQueue.background (Tier.ci Simulation.Elasticity.tests)
 ]
 
 let commands () =
@@ -21,6 +22,7 @@ let commands () =
         Simulation.ScaleToZero.yearCommand, Simulation.ScaleToZero.checkYear
         Simulation.FullQueues.command, Simulation.FullQueues.check
         Simulation.Handovers.command, Simulation.Handovers.check
+        Simulation.Elasticity.command, Simulation.Elasticity.check
     ]
 
 [<EntryPoint>]

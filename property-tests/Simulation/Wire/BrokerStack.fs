@@ -27,7 +27,8 @@ type internal BrokerStack
         heapBytes: int64,
         note: string -> unit,
         onError: string -> unit,
-        ?tuneNetwork: ConnectionOptions -> unit
+        ?tuneNetwork: ConnectionOptions -> unit,
+        ?advertised: string
     ) =
     let sink = {
         new Serilog.Core.ILogEventSink with
@@ -40,7 +41,12 @@ type internal BrokerStack
         LoggerConfiguration().MinimumLevel.Warning().WriteTo.Sink(sink).CreateLogger()
 
     let address: Endpoint = { Host = host; Port = 9092 }
-    let listener = { Listener.Unnamed(ListenerProtocol.Tcp, address) with Advertised = address }
+
+    let listener = {
+        Listener.Unnamed(ListenerProtocol.Tcp, address) with
+            Advertised = { address with Host = defaultArg advertised host }
+    }
+
     let memory = MemoryPlan.For(options, heapBytes)
     let settings = BrokerSettings.From(options, memory, [| listener |])
     let disruptions = new Tansu.Log.Disruptions(owner.Time)

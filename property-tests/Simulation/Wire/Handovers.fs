@@ -2,107 +2,14 @@
 module Tansu.PropertyTests.Simulation.Handovers
 
 open System
-open System.Collections.Generic
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Stores
-open Tansu.Broker.Runtime
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
-open Tansu.CommandLine
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.GroupRequests
-
-let private timeout = TimeSpan.FromSeconds 30.0
-
-/// Brokers with the node ids 1, 2 and so on, which share a bucket with the topic `t`.
-type private Fleet(count: int, isLinked: bool, seed: int) =
-    let scheduler = Scheduler(Random seed, 2_000_000)
-    let findings = Findings((fun () -> scheduler.Now), false)
-    let tcp = Tcp scheduler
-    let bucket = Bucket("s3://cluster", scheduler, ignore)
-    let wires = Wires(scheduler, findings, LinkFaults.none)
-    let linkPorts = Dictionary<string, LinkPort>()
-    let stops = Dictionary<int, unit -> Task<unit>>()
-    let mutable clients = Unchecked.defaultof<Process>
-    let mutable faults = Faults.none
-
-    let start (number: int) =
-        let host = $"broker-{number}"
-        let owner = scheduler.NewProcess(host, TimeSpan.Zero)
-        let flags = BrokerOptions.Defaults.With(BrokerFlags.StorageEngine, bucket.Url)
-
-        let stack =
-            BrokerStack(tcp, owner, host, flags, 128L <<< 20, ignore, findings.Violation)
-
-        if isLinked then
-            stack.OpenLinks <- fun () -> new LinkPort(wires, linkPorts, number, owner, (fun _ message -> message))
-
-        let openStore _ options token : Task<IStore> =
-            task {
-                let place = BucketPlace(bucket, Line.Of(owner, fun () -> faults))
-                let! store = S3Store.OpenAsync(place, options, null, token)
-
-                Determinism.set store.Limits [ nameof store.Limits.NeedsVerification, box false ]
-                |> ignore
-
-                return store :> IStore
-            }
-
-        let run () =
-            task { do! stack.Run(StoreOpener openStore, (fun () -> []), BrokerObserver()) }
-
-        let running = scheduler.Spawn(owner, run)
-
-        stops[number] <-
-            fun () ->
-                scheduler.After(owner, TimeSpan.Zero, stack.Stop)
-                running
-
-    member _.Sleep(ms: int) =
-        Task.Delay(TimeSpan.FromMilliseconds(float ms), clients.Time)
-
-    member _.Connect(number: int) =
-        WireClient(tcp, clients, $"broker-{number}")
-
-    member _.Disturb(storeFaults: Faults) = faults <- storeFaults
-
-    /// Signals a broker, and checks that it exits in time.
-    member _.Stop(number: int, withinMs: int) : Task =
-        task {
-            let begun = scheduler.Now
-            do! stops[number]()
-            Expect.isLessThan (int (scheduler.Now - begun).TotalMilliseconds) withinMs "milliseconds to stop"
-        }
-
-    /// Runs a scenario, and returns its failures.
-    member this.Run(scenario: Fleet -> Task<unit>) =
-        let live (owner: Process) =
-            task {
-                clients <- owner
-
-                for number in 1..count do
-                    start number
-                    do! this.Sleep 40_000
-
-                let admin = this.Connect 1
-
-                let! _ =
-                    admin.Send<_, CreateTopicsResponse>(timeout, 7, AdminRequests.createTopic timeout "t" 4 Map.empty)
-
-                admin.Close()
-                do! this.Sleep 100
-                do! scenario this
-            }
-
-        (Harness.run (Trial.ofSeed "Sound" seed) Map.empty scheduler findings Harness.isBug ignore live).Violations
-
-let private expect (error: ErrorCode) (sent: Task<'Response>) : Task =
-    task {
-        let! response = sent
-        Expect.equal (Clients.Errors.firstIn response) error typeof<'Response>.Name
-    }
+open Tansu.PropertyTests.Simulation.ScriptedFleet
 
 let private record () =
     let builder = RecordBatchBuilder()
@@ -120,12 +27,6 @@ let private commit (client: WireClient) =
 
 let private heartbeat (client: WireClient) =
     client.Send<_, HeartbeatResponse>(timeout, 4, HeartbeatRequest(GroupId = "g", MemberId = "m"))
-
-let private introduce (software: string) (client: WireClient) =
-    let hello =
-        ApiVersionsRequest(ClientSoftwareName = software, ClientSoftwareVersion = "2.16.0")
-
-    expect ErrorCode.None (client.Send<_, ApiVersionsResponse>(timeout, 3, hello))
 
 let private memberAt (fleet: Fleet) (number: int) =
     task {
@@ -205,7 +106,7 @@ let private noRecordsAfterRedirect (fleet: Fleet) =
     task {
         let! unnamed = memberAt fleet 1
         let named = fleet.Connect 1
-        do! introduce "librdkafka" named
+        do! introduce "librdkafka" "2.16.0" named
         do! expect ErrorCode.None (produce named)
         let stopping = fleet.Stop(1, 3000)
         do! fleet.Sleep 100
@@ -216,6 +117,50 @@ let private noRecordsAfterRedirect (fleet: Fleet) =
         Expect.isFalse held.IsCompleted "other brokers may still send the client here"
         do! expect ErrorCode.NotLeaderOrFollower held
         do! expectSuccessor unnamed
+        do! stopping
+    }
+
+let private errorsNameTheLeader (fleet: Fleet) =
+    task {
+        let! client = memberAt fleet 1
+        let unhinted = fleet.Connect 1
+        do! introduce "librdkafka" "2.16.0" unhinted
+
+        let! metadata =
+            client.Send<_, MetadataResponse>(timeout, 12, MetadataRequest(Topics = null))
+
+        let topicId =
+            (metadata.Topics |> Array.find (fun topic -> topic.Name = "t")).TopicId
+
+        let stopping = fleet.Stop(1, 7000)
+        do! fleet.Sleep 1500
+
+        let! produced = client.Send<_, ProduceResponse>(timeout, 10, record ())
+        let leader = produced.Responses[0].PartitionResponses[0].CurrentLeader
+        let nodes = [ for node in produced.NodeEndpoints -> node.NodeId, node.Host ]
+        Expect.equal (leader.LeaderId, leader.LeaderEpoch, nodes) (2, 0, [ 2, "broker-2" ]) "Produce"
+
+        let byId = Requests.fetch false timeout 1000 "" 0 0L
+        byId.Topics[0].TopicId <- topicId
+        let! fetched = client.Send<_, FetchResponse>(timeout, 16, byId)
+        let leader = fetched.Responses[0].Partitions[0].CurrentLeader
+        let nodes = [ for node in fetched.NodeEndpoints -> node.NodeId, node.Host ]
+        Expect.equal (leader.LeaderId, leader.LeaderEpoch, nodes) (2, 0, [ 2, "broker-2" ]) "Fetch"
+
+        let topics = [|
+            ShareFetchRequest.Topic(TopicId = topicId, Partitions = [| ShareFetchRequest.Partition() |])
+        |]
+
+        let shareFetch =
+            ShareFetchRequest(GroupId = "s", MemberId = "m", MaxRecords = 1, Topics = topics)
+
+        let! shared = client.Send<_, ShareFetchResponse>(timeout, 2, shareFetch)
+        let leader = shared.Responses[0].Partitions[0].CurrentLeader
+        let nodes = [ for node in shared.NodeEndpoints -> node.NodeId, node.Host ]
+        Expect.equal (leader.LeaderId, leader.LeaderEpoch, nodes) (2, 0, [ 2, "broker-2" ]) "ShareFetch"
+
+        let! plain = unhinted.Send<_, ProduceResponse>(timeout, 10, record ())
+        Expect.isEmpty plain.NodeEndpoints "librdkafka must refresh all its partitions"
         do! stopping
     }
 
@@ -303,7 +248,7 @@ let private withoutStore (fleet: Fleet) =
 let private announcesOffsets (software: string) (sends: bool) (isWoken: bool) (fleet: Fleet) =
     task {
         let client = fleet.Connect 1
-        do! introduce software client
+        do! introduce software "2.16.0" client
 
         let! ready =
             client.Send<_, InitProducerIdResponse>(timeout, 4, Requests.initProducerId "x" timeout (-1L, -1s))
@@ -323,6 +268,7 @@ let private announcesOffsets (software: string) (sends: bool) (isWoken: bool) (f
 
 let private scenarios: (string * int * (Fleet -> Task<unit>)) list = [
     "clients of every role move", 2, everyRoleMoves
+    "errors name the new leader", 2, errorsNameTheLeader
     "KafkaJS gets no records after a redirected commit", 2, noRecordsAfterRedirect
     "a held fetch gets its response if the handover is cut short", 2, heldFetchIsReleased
     "a member's next heartbeat is awaited", 2, lateHeartbeat 0.0
