@@ -23,6 +23,7 @@ internal static class FleetBenchmark
             ["failover"] = () => FleetWaits.FailoverAsync(duration / 2),
             ["unwell"] = () => FleetAilments.RunAsync(duration),
             ["transaction"] = () => FleetWaits.TransactionAsync(duration / 2),
+            ["growth"] = () => FleetGrowth.RunAsync(duration),
             ["cpu"] = () => FleetCpu.RunAsync(duration, Setting("against")),
         };
         var chosen = Array.FindAll(arguments, word => word != seconds && !word.Contains('=', StringComparison.Ordinal));

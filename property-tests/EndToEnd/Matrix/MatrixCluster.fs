@@ -81,6 +81,7 @@ type Cluster(store: Store, addresses: Addresses) =
 
     member _.Mock = mock
     member _.Running = List.ofSeq running.Values
+    member _.Broker(number: int) = running[number]
     member _.Log = String.Join("\n--\n", started |> Seq.map _.Process.Log)
 
     /// The bootstrap servers for a client.
@@ -97,8 +98,12 @@ type Cluster(store: Store, addresses: Addresses) =
         let flags =
             $"{storeFlags} {listeners} --link-url tcp://127.0.0.1:0 --shards 3 --rack a --memory-limit 256MiB"
 
+        // As in the chart with autoscaling. Older releases ignore the variable.
+        let balancing =
+            "BALANCE_CONNECTIONS", (if addresses = Shared then "true" else "false")
+
         let broker =
-            new FlaggedBroker(words flags, Map.toList (S3Server.environment (mock.Endpoint 0)))
+            new FlaggedBroker(words flags, balancing :: Map.toList (S3Server.environment (mock.Endpoint 0)))
 
         started.Add broker
 

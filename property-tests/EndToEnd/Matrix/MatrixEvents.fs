@@ -1,6 +1,7 @@
 /// The routine events that every client must get through.
 module Tansu.PropertyTests.EndToEnd.MatrixEvents
 
+open System.Text.RegularExpressions
 open System.Threading
 open Tansu.PropertyTests.EndToEnd.MatrixCluster
 open Tansu.PropertyTests.EndToEnd.MatrixRun
@@ -38,6 +39,37 @@ let private scaling (run: Run) =
     run.Settle()
     run.Cluster.Stop 1
     run.Settle()
+
+/// Java and librdkafka must move within 30 s. The others may stay until they refresh their metadata.
+let private followingLoad (run: Run) =
+    run.Start()
+    List.iter run.Cluster.Start [ 2; 3 ]
+
+    let shareOfAdded (api: string) =
+        let counts () = [
+            for number in 0..3 -> run.Cluster.Broker(number).Metric $"tansu_requests_total{{api=\"{api}\"}}"
+        ]
+
+        let before = counts ()
+        Thread.Sleep 5000
+        let added = List.map2 (-) (counts ()) before
+        List.sum added[2..] / List.sum added
+
+    Thread.Sleep 20_000
+    let shares = [ for api in [ "Produce"; "Fetch" ] -> api, shareOfAdded api ]
+    run.Settle()
+
+    // Half of all clients are of those two kinds, and half of their requests should move.
+    for api, share in shares do
+        for role in
+            run.Roles
+            |> List.filter (fun role -> Regex.IsMatch(role.Client, "^(java|librdkafka)"))
+            |> List.truncate 1 do
+            if share < 0.125 then
+                run.Checker.Report(
+                    role,
+                    $"and others send %.0f{100.0 * share}%% of {api} requests to the added brokers"
+                )
 
 let private restart (stop: Cluster -> unit) (run: Run) =
     run.Start()
@@ -119,6 +151,10 @@ let all = [
             IsPlanned = true
     }
     { event "scaling" 3 everyAddress scaling with IsPlanned = true }
+    {
+        event "the load follows added brokers" 2 [ S3, Separate; S3, Shared ] followingLoad with
+            IsPlanned = true
+    }
     event "killed broker" 3 everyAddress (restart _.Kill(0))
     event "waking" 1 [ S3, Shared; Postgres, Separate ] (restart _.Stop(0))
     // The next events remove no address, and mixed addresses have clients of both kinds.

@@ -35,10 +35,7 @@ async function transact(role, producer, { topic, partition, messages }, from) {
   if (left.length > 0) {
     const transaction = await producer.transaction()
     const copies = left.map(message => ({ key: role.receive({ topic, partition, ...message }), value: '' }))
-    // sendMessages retries by broker, so it drops or repeats the records of several partitions whose leaders move.
-    for (const copy of copies) {
-      await transaction.send({ topic: 'out', messages: [copy] })
-    }
+    await transaction.send({ topic: 'out', messages: copies })
     const partitions = [{ partition, offset: `${Number(left.at(-1)?.offset) + 1}` }]
     await transaction.sendOffsets({ consumerGroupId: role.name, topics: [{ topic, partitions }] })
     await transaction.commit()
@@ -57,7 +54,12 @@ async function committedOffset(role, { topic, partition }) {
 run({
   async producer(role) {
     const producer = await connect(role, {})
-    await role.keepSending(key => producer.send({ topic: role.topics[0], messages: [{ key, value: key }] }))
+    await role.keepSending(async key => {
+      // A send to several partitions must be stored whole, although KafkaJS retries it by broker.
+      const others = [...'abcde'].map(suffix => `${key}${suffix}`)
+      await producer.send({ topic: role.topics[0], messages: [key, ...others].map(key => ({ key, value: key })) })
+      others.forEach(other => role.print(`sent ${other}`))
+    })
   },
 
   consumer: role =>
