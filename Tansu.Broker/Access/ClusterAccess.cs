@@ -1,5 +1,6 @@
 using Tansu.Broker.Core;
 using Tansu.Broker.Login;
+using Tansu.Broker.Network;
 using Tansu.Broker.Quotas;
 using Tansu.Broker.Requests;
 using Tansu.Broker.Securing;
@@ -68,6 +69,9 @@ internal sealed class ClusterAccess(
     /// <inheritdoc cref="Cluster.NodesBehind"/>
     public LiveNodes NodesBehind(string listener) => Cluster.NodesBehind(listener);
 
+    /// <inheritdoc cref="Cluster.IsOnlyAddress"/>
+    public bool IsOnlyAddress(string listener) => Cluster.IsOnlyAddress(listener);
+
     /// <inheritdoc cref="Cluster.OwnIdBehind"/>
     public int OwnIdBehind(string listener) => Cluster.OwnIdBehind(listener);
 
@@ -105,9 +109,18 @@ internal sealed class ClusterAccess(
     /// <inheritdoc cref="Tansu.Engine.Cluster.AnswersFor"/>
     public bool AnswersFor(int nodeId) => Cluster.AnswersFor(nodeId);
 
+    /// <summary>
+    /// The node that has all roles for a client that would lose records with several leaders; null for other clients.
+    /// Each send is then one request, which is retried as a whole. All brokers choose the same node (decision 0091).
+    /// </summary>
+    public static Node? OnlyNodeFor(RequestContext context, LiveNodes nodes) =>
+        context.Connection.Has(Quirk.LosesPartialSends)
+            ? nodes.CoordinatorOf($"{context.Connection.Address} {context.ClientId}", shard: 0)
+            : null;
+
     /// <summary>The node to name as the coordinator of a group or a transactional id.</summary>
-    public Node CoordinatorOf(LiveNodes nodes, string key) =>
-        nodes.CoordinatorOf(key, Cluster.ShardOf(key).Index);
+    public Node CoordinatorOf(RequestContext context, LiveNodes nodes, string key) =>
+        OnlyNodeFor(context, nodes) ?? nodes.CoordinatorOf(key, Cluster.ShardOf(key).Index);
 
     /// <summary>Logs clients in.</summary>
     public Authenticator Logins => logins;

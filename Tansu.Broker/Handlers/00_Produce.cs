@@ -207,6 +207,7 @@ internal sealed class ProduceHandler(
         var plan = new ProducePlan(recordAccess, transactionAccess, context, context.Version >= FirstVersionWithTopicIds)
         {
             Watch = watches.Of(context),
+            ForcesRefresh = request.TransactionalId is not null && leaders.MustAnnounceDeparture(context),
             MayMove = leaders.MovesOf(context) is not null,
             IsClockInDoubt = isClockInDoubt,
         };

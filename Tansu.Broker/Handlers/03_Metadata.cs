@@ -49,7 +49,7 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
         watch?.NoteTopics(topics);
         var nodes = clusterAccess.NodesFor(context);
         var layout = watches.LayoutFor(context, nodes);
-        var onlyLeader = OnlyLeaderFor(context, nodes);
+        var onlyLeader = ClusterAccess.OnlyNodeFor(context, nodes)?.Id;
 
         // Other clients would keep asking a departed node for coordinators.
         var listsDeparted = nodes.JustLeft.Count > 0
@@ -83,15 +83,6 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
                 named, one => one.Failure ?? Show(context, request, one.Topic!, layout, onlyLeader).Describe(leaders));
         return response;
     }
-
-    /// <summary>
-    /// The node that leads all partitions for a client that would lose records with several; null for other clients.
-    /// Each send is then one request, which is retried as a whole. All brokers choose the same node (decision 0091).
-    /// </summary>
-    private static int? OnlyLeaderFor(RequestContext context, LiveNodes nodes) =>
-        context.Connection.Has(Quirk.LosesPartialSends)
-            ? nodes.CoordinatorOf($"{context.Connection.Address} {context.ClientId}", shard: 0).Id
-            : null;
 
     /// <summary>Lists a node and its aliases. A node of another zone leads nothing, and so needs none.</summary>
     private static IEnumerable<MetadataResponse.MetadataResponseBroker> Describe(

@@ -50,6 +50,6 @@ internal sealed class FindCoordinatorHandler(ClusterAccess broker) : Handler<Fin
             Transaction => broker.Check(context, Operation.Describe, ResourceType.TransactionalId, key),
             _ => ErrorCode.InvalidRequest,
         };
-        return error == ErrorCode.None ? (broker.CoordinatorOf(nodes, key), error) : (null, error);
+        return error == ErrorCode.None ? (broker.CoordinatorOf(context, nodes, key), error) : (null, error);
     }
 }

@@ -46,11 +46,36 @@ internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
         return moves;
     }
 
+    /// <summary>
+    /// Whether a request must be rejected whole, so that its client forgets a node that has left since its previous
+    /// request. Other clients notice that by themselves.
+    /// </summary>
+    public bool MustAnnounceDeparture(RequestContext context)
+    {
+        if (!context.Connection.Has(Quirk.KeepsDepartedBrokers))
+        {
+            return false;
+        }
+
+        lock (_lock)
+        {
+            ObserveIfDue();
+            var moves = context.Connection.Moves;
+            var known = moves.Departures;
+            moves.Departures = Balancing.departures(_stability);
+
+            // Behind a shared address, the client has only ever seen one broker.
+            return known < moves.Departures && !cluster.IsOnlyAddress(context.Connection.Listener);
+        }
+    }
+
+    private int ObserveIfDue() => _observedAt > Now - ObserveEvery ? Balancing.changes(_stability) : Observe();
+
     private (int Change, Leaders? Leaders) Look(RequestContext context)
     {
         lock (_lock)
         {
-            var change = _observedAt > Now - ObserveEvery ? Balancing.changes(_stability) : Observe();
+            var change = ObserveIfDue();
             if (!Balancing.isSettled(Now, _stability))
             {
                 return (change, null);

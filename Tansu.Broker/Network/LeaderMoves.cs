@@ -1,4 +1,3 @@
-using Tansu.Codec.Records;
 using Tansu.Domain;
 
 namespace Tansu.Broker.Network;
@@ -34,29 +33,25 @@ internal sealed class LeaderMoves(TimeProvider clock)
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RoundTime = TimeSpan.FromSeconds(5);
 
-    /// <summary>A round takes further partitions for this long, or until the first retry.</summary>
+    /// <summary>A round takes further partitions for this long.</summary>
     private static readonly TimeSpan GatherTime = TimeSpan.FromSeconds(1);
-
-    /// <summary>A partition is served again after this time, even if its retry was not recognized.</summary>
-    private static readonly TimeSpan MaxRetryTime = TimeSpan.FromSeconds(2);
-
-    /// <summary>Batches of one burst can have the same timestamp, so a retry counts only after this time.</summary>
-    private static readonly TimeSpan MinRetryTime = TimeSpan.FromMilliseconds(20);
 
     private readonly Lock _lock = new();
 
-    /// <summary>The partitions of this round, each with its first rejected batch until that is retried.</summary>
-    private Dictionary<(TopicId, int), RejectedBatch?>? _told;
+    /// <summary>The partitions of this round, each with its first rejected sequence until that is retried.</summary>
+    private Dictionary<(TopicId, int), int?>? _told;
     private ISettledLeaders? _leaders;
     private long? _lookedAt;
     private long? _roundAt;
     private int? _change;
     private bool _hasSeenChange;
-    private bool _hasRetry;
     private int _rounds;
 
     /// <summary>Whether the client would repeat its latest produce or fetch request after a disconnect.</summary>
     public bool RetriesRequests { get; set; }
+
+    /// <summary>The number of departed nodes at the previous transactional request; null before the first.</summary>
+    public int? Departures { get; set; }
 
     /// <summary>Whether <see cref="Learn"/> is due.</summary>
     public bool IsLookDue => _lookedAt is not { } at || clock.GetElapsedTime(at) >= LookEvery;
@@ -112,21 +107,19 @@ internal sealed class LeaderMoves(TimeProvider clock)
     }
 
     /// <summary>
-    /// Whether to reject a batch. Later batches of its partition are rejected too until its retry arrives, which keeps
-    /// their order.
+    /// Whether to reject an idempotent producer's batch. Later batches of its partition are rejected too until its
+    /// retry arrives, since they would be out of order.
     /// </summary>
     /// <param name="topic">The batch's topic.</param>
     /// <param name="partition">The batch's partition.</param>
-    /// <param name="header">The batch's header.</param>
+    /// <param name="sequence">The batch's first sequence.</param>
     /// <param name="mayHaveAliases">
     /// Whether another broker may have given the producer its own leaders. It then gets one round after a change.
     /// </param>
-    public bool Rejects(Topic topic, int partition, in RecordBatchHeader header, bool mayHaveAliases)
+    public bool Rejects(Topic topic, int partition, int sequence, bool mayHaveAliases)
     {
         lock (_lock)
         {
-            var isSequenced = header.ProducerId >= 0;
-            var mark = isSequenced ? header.BaseSequence : header.BaseTimestamp;
             var maxRounds = !mayHaveAliases ? MaxRounds : _hasSeenChange ? 1 : 0;
             if (MayBegin(maxRounds) && _leaders!.IsElsewhere(topic, partition, "") && TryBegin())
             {
@@ -140,20 +133,15 @@ internal sealed class LeaderMoves(TimeProvider clock)
 
             if (_told.TryGetValue((topic.Id, partition), out var first))
             {
-                var waited = first is null ? MaxRetryTime : clock.GetElapsedTime(first.Timestamp);
-                var isRetry = waited >= MaxRetryTime
-                    || (mark <= first!.Mark && (isSequenced || waited >= MinRetryTime));
-                _told[(topic.Id, partition)] = isRetry ? null : first;
-                _hasRetry |= isRetry;
-                return !isRetry;
+                var precedesRetry = sequence > first;
+                _told[(topic.Id, partition)] = precedesRetry ? first : null;
+                return precedesRetry;
             }
 
-            // Without sequences, a retry could overtake a rejection that waits for another partition's commit.
-            return !_hasRetry
-                && clock.GetElapsedTime(_roundAt!.Value) < GatherTime
+            return clock.GetElapsedTime(_roundAt!.Value) < GatherTime
                 && _told.Count < MaxPartitionsPerRound
-                && (!isSequenced || _leaders?.IsElsewhere(topic, partition, "") == true)
-                && _told.TryAdd((topic.Id, partition), new(mark, clock.GetTimestamp()));
+                && _leaders?.IsElsewhere(topic, partition, "") == true
+                && _told.TryAdd((topic.Id, partition), sequence);
         }
     }
 
@@ -170,10 +158,6 @@ internal sealed class LeaderMoves(TimeProvider clock)
         _rounds++;
         _roundAt = clock.GetTimestamp();
         _told = null;
-        _hasRetry = false;
         return true;
     }
-
-    /// <summary>A batch, with the sequence or else the timestamp by which its retry is recognized.</summary>
-    private sealed record RejectedBatch(long Mark, long Timestamp);
 }

@@ -20,10 +20,8 @@ internal readonly struct MovedBatches(
     public bool Rejects(Topic topic, in RecordBatchHeader header, ProduceResponse.PartitionProduceResponse answer)
     {
         var moves = connection.Moves;
-
-        // Only an idempotent producer is certain to have retries.
         var isSequenced = header.ProducerId >= 0;
-        moves.RetriesRequests = isAcknowledged && (isSequenced || connection.Has(Quirk.AlwaysRetriesRedirects));
+        moves.RetriesRequests = isAcknowledged && (isSequenced || connection.Has(Quirk.RetriesWithoutIdempotence));
         if (!moves.RetriesRequests || !moves.IsActive || (isSequenced && IsFirst(topic, answer.Index, header)))
         {
             return false;
@@ -32,7 +30,8 @@ internal readonly struct MovedBatches(
         var mayHaveAliases = isSequenced && isStoreSlow && connection.Has(Quirk.NeedsAliases);
         if (mayHaveAliases || !connection.Has(Quirk.FollowsHintsWithoutError))
         {
-            return moves.Rejects(topic, answer.Index, header, mayHaveAliases);
+            // Only an idempotent producer is certain to retry, and to keep its order when it does.
+            return isSequenced && moves.Rejects(topic, answer.Index, header.BaseSequence, mayHaveAliases);
         }
 
         if (moves.HintFor(topic, answer.Index) is { } hint)

@@ -42,8 +42,11 @@ internal sealed class ProducePlan(
     /// <summary>Whether the connection's <see cref="BatchOrder"/> has the request's batches.</summary>
     private bool _isTracked;
 
-    /// <summary>Whether the broker is stopping. All partitions are redirected, or a client might repeat some.</summary>
-    private bool _isHandedOver;
+    /// <summary>Whether all partitions are redirected. A client might repeat some if only the others were.</summary>
+    private bool _isRedirected;
+
+    /// <summary>Whether the request is rejected to make its client refresh its metadata.</summary>
+    public bool ForcesRefresh { get; init; }
 
     /// <summary>Whether the client may be directed to the new leaders of its partitions.</summary>
     public bool MayMove { get; init; }
@@ -80,7 +83,7 @@ internal sealed class ProducePlan(
         _isTracked = BatchOrder.IsTracked(request);
 
         // A producer with acks=0 would not retry, so it is served until its connection closes.
-        _isHandedOver = request.Acks != 0 && context.Connection.Handover.TryRedirect();
+        _isRedirected = request.Acks != 0 && (context.Connection.Handover.TryRedirect() || ForcesRefresh);
         var topics = new ProduceResponse.TopicProduceResponse[request.TopicData.Length];
         for (var index = 0; index < topics.Length; index++)
         {
@@ -250,7 +253,7 @@ internal sealed class ProducePlan(
         {
             Refuse(answer, ErrorCode.UnknownTopicOrPartition, null);
         }
-        else if (_isHandedOver)
+        else if (_isRedirected)
         {
             Refuse(answer, ErrorCode.NotLeaderOrFollower, null);
         }

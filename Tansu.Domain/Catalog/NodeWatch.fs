@@ -313,6 +313,19 @@ module NodeWatch =
                 one.Node
     |]
 
+    /// The nodes that this broker has seen leave while another node was live. Unless that node is the only one, they
+    /// are forgotten after some minutes, since a broker that starts later cannot know of them.
+    let leftBeside (now: TimeSpan) (nodeId: int) watch =
+        let isAlone = liveOthers now watch |> List.forall (fun one -> one.Node.Id = nodeId)
+
+        let hasOverlapped (one: WatchedNode) =
+            match one.Change, watch.Known.TryFind nodeId with
+            | LeaseChange.Left at, Some other -> at > other.LiveSince && (isAlone || (now - at).TotalMinutes < 5.0)
+            | LeaseChange.Left _, None
+            | (LeaseChange.Renewed | LeaseChange.Shortened), _ -> false
+
+        watch.Known.Values |> Seq.filter hasOverlapped |> Seq.map _.Node
+
     /// The rack of each node, or null. This broker's node has none if another broker at its address is elsewhere.
     let racks (ownRack: string | null) watch =
         let id = (trySelf watch).Value.Node.Id

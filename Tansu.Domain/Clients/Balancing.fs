@@ -8,6 +8,7 @@ type Stability = internal {
     /// The time at which each broker joined; none for the brokers of the first observation.
     JoinedAt: Map<int, TimeSpan option>
     Changes: int
+    Departures: int
     ChangedAt: TimeSpan
     SettledAt: TimeSpan
     /// The recent times that brokers have joined and soon left again.
@@ -28,6 +29,7 @@ module Balancing =
     let unobserved () = {
         JoinedAt = Map.empty
         Changes = 0
+        Departures = 0
         ChangedAt = TimeSpan.Zero
         SettledAt = TimeSpan.MaxValue
         Flaps = 0
@@ -64,6 +66,7 @@ module Balancing =
             {
                 JoinedAt = Map [ for id in brokers -> id, defaultArg (state.JoinedAt.TryFind id) sinceOfNew ]
                 Changes = state.Changes + 1
+                Departures = state.Departures + left.Count
                 ChangedAt = now
                 SettledAt = now + TimeSpan.FromSeconds waitSeconds
                 Flaps = flaps
@@ -72,6 +75,9 @@ module Balancing =
 
     /// The number of changes so far, which identifies the present set of brokers.
     let changes state = state.Changes
+
+    /// The number of brokers that have left so far.
+    let departures state = state.Departures
 
     /// Whether clients may be moved.
     let isSettled (now: TimeSpan) state = now >= state.SettledAt

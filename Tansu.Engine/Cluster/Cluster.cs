@@ -72,7 +72,7 @@ public sealed class Cluster : IAsyncDisposable
         _newCopy = logs.NewCopy;
         _newCopy?.FindStandby = () => Standby?.Store;
         _roomProbe = new RoomProbe(store.FirstBlobs, ClusterShard.LogName(0), logs.ReplicaOptions);
-        _nodeListeners = new NodeListeners(Self.Id, options.FurtherListeners);
+        _nodeListeners = new NodeListeners(Self.Id, options.FurtherListeners, nodes.Registry.LeftBeside);
         if (store.Limits.IsShared)
         {
             _catalogNews = new CatalogNews(() => catalog.Replica.Age, catalog.RefreshAsync, options.StoreTimeout);
@@ -214,6 +214,9 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Whether a node is this broker's, or shares the address of one of its listeners.</summary>
     public bool AnswersFor(int nodeId) => nodeId == Self.Id
         || (Catalog.Nodes.TryGetValue(nodeId, out var node) && _nodeListeners.HasOwnAddress(node, Catalog));
+
+    /// <inheritdoc cref="NodeListeners.IsOnlyAddress"/>
+    public bool IsOnlyAddress(string listener) => _nodeListeners.IsOnlyAddress(listener, Catalog);
 
     /// <summary>Whether another live node advertises this broker's address for a listener.</summary>
     public bool SharesAddress(string listener) => _nodeListeners.IsShared(listener, Nodes, Catalog);

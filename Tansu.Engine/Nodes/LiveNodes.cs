@@ -72,8 +72,8 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
     /// Lists nodes that share an address as one. KafkaJS and older librdkafka cannot tell such nodes apart, and no
     /// client can choose among them.
     /// </summary>
-    /// <param name="firstAt">Returns the node that stands for all that have or had a node's address.</param>
-    internal LiveNodes OnePerAddress(Func<Node, Node> firstAt)
+    /// <param name="standIn">Returns the node that is listed for the live nodes of one address.</param>
+    internal LiveNodes OnePerAddress(Func<IEnumerable<Node>, Node> standIn)
     {
         var groups = All.ToLookup(static node => (node.Host, node.Port));
         var all = new SortedList<int, Node>();
@@ -82,7 +82,7 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
         var racks = new Dictionary<int, string?>(Racks);
         foreach (var group in groups)
         {
-            var listed = firstAt(group.First());
+            var listed = standIn(group);
             int[] ids = [.. group.Select(static node => node.Id)];
             var inUse = ids.Intersect(Candidates).ToList();
             var ownRacks = (inUse.Count > 0 ? inUse : [.. ids]).Select(RackOf).ToHashSet();
@@ -99,11 +99,10 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
             }
         }
 
-        var justLeft = JustLeft.Where(node => !groups.Contains((node.Host, node.Port))).Select(firstAt);
         return new LiveNodes([.. all.Values], [.. candidates], ShardCount, [.. maintainers])
         {
             IsSpread = IsSpread,
-            JustLeft = [.. justLeft.DistinctBy(static node => node.Id)],
+            JustLeft = [.. JustLeft.Where(node => !groups.Contains((node.Host, node.Port)))],
             Racks = racks,
         };
     }

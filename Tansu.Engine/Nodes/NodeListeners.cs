@@ -14,7 +14,8 @@ using Addresses = IReadOnlyDictionary<string, (string Host, int Port)>;
 /// <param name="own">
 /// The further listeners of this broker. Another broker behind the same address may have stored different ones.
 /// </param>
-internal sealed class NodeListeners(int selfId, Addresses own)
+/// <param name="leftBeside">Returns the nodes that have left while a node was live.</param>
+internal sealed class NodeListeners(int selfId, Addresses own, Func<int, IEnumerable<Node>> leftBeside)
 {
     private readonly FSharpMap<string, (string Host, int Port)> _own = MapOf(own);
 
@@ -37,11 +38,15 @@ internal sealed class NodeListeners(int selfId, Addresses own)
             {
                 All = [.. nodes.All.Select(node => AddressOf(listener, node, catalog))],
                 JustLeft = [.. nodes.JustLeft.Select(node => AddressOf(listener, node, catalog))],
-            }).OnePerAddress(FirstAt(listener, catalog));
+            }).OnePerAddress(sharers => StandIn(listener, sharers, catalog));
 
     /// <summary>Whether another of these nodes advertises this broker's address for a further listener.</summary>
     public bool IsShared(string listener, LiveNodes nodes, CatalogState catalog) =>
         nodes.All.Any(node => node.Id != selfId && HasOwnAddress(listener, node, catalog));
+
+    /// <summary>Whether all nodes that ever were have this broker's address for a further listener.</summary>
+    public bool IsOnlyAddress(string listener, CatalogState catalog) =>
+        catalog.Nodes.Values.All(node => HasOwnAddress(listener, node, catalog));
 
     /// <summary>Whether a node's clients may arrive here, because it has the address of a further listener.</summary>
     public bool HasOwnAddress(Node node, CatalogState catalog) =>
@@ -55,16 +60,18 @@ internal sealed class NodeListeners(int selfId, Addresses own)
     private static FSharpMap<string, (string Host, int Port)> MapOf(Addresses listeners) =>
         Maps.Of(listeners.Select(static listener => (listener.Key, listener.Value)));
 
-    /// <summary>Finds the first node that ever had an address, so that restarts do not change its id.</summary>
-    private Func<Node, Node> FirstAt(string listener, CatalogState catalog)
+    /// <summary>
+    /// The node that is listed for an address. If nodes share the address, or did until one left, that is the first
+    /// node that ever had it. So restarts do not change the id for clients.
+    /// </summary>
+    private Node StandIn(string listener, IEnumerable<Node> live, CatalogState catalog)
     {
-        var first = new Dictionary<(string, int), Node>();
-        foreach (var node in catalog.Nodes.Values.Select(node => AddressOf(listener, node, catalog)))
-        {
-            first.TryAdd((node.Host, node.Port), node);
-        }
-
-        return node => first.GetValueOrDefault((node.Host, node.Port), node);
+        var one = live.First();
+        IEnumerable<Node> AtAddress(IEnumerable<Node> nodes) => nodes
+            .Select(node => AddressOf(listener, node, catalog))
+            .Where(node => (node.Host, node.Port) == (one.Host, one.Port));
+        var isShared = live.Skip(1).Any() || AtAddress(leftBeside(one.Id)).Any();
+        return isShared ? AtAddress(catalog.Nodes.Values).FirstOrDefault(one) : one;
     }
 
     private bool HasOwnAddress(string listener, Node node, CatalogState catalog) =>

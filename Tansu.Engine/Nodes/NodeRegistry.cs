@@ -63,6 +63,9 @@ public sealed class NodeRegistry(NodeWatch initial, TimeProvider clock)
     public void LearnHealth(IEnumerable<(int NodeId, bool IsUnwell)> brokers) =>
         Change(watch => NodeWatchModule.learnHealth(Now, [.. brokers], watch));
 
+    /// <inheritdoc cref="NodeWatchModule.leftBeside"/>
+    public IEnumerable<Node> LeftBeside(int nodeId) => NodeWatchModule.leftBeside(Now, nodeId, _watch);
+
     /// <summary>Makes this broker the only node for good, because a broker on a standby cannot register.</summary>
     public Node StandAlone(string host, int port)
     {

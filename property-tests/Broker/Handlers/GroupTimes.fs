@@ -338,6 +338,35 @@ let private storms =
                 Expect.equal (offsets, state) ([ ("t", 0), 1L ], "Empty") "20 s after the outage"
             })
 
+        for name, software, expected in
+            [
+                "Java may seek back to the offset of a failed commit", "apache-kafka-java", 1L
+                "the retry of a failed commit does not undo a later one", "librdkafka", 2L
+            ] do
+            test name (fun rig ->
+                task {
+                    let! one = rig.Start()
+
+                    let hello =
+                        ApiVersionsRequest(ClientSoftwareName = software, ClientSoftwareVersion = "2")
+
+                    do! one.Do(fun desk -> desk.Ask<_, ApiVersionsResponse>(hello, 3)) :> Task
+                    let! _ = create one "t" 1
+
+                    let reader =
+                        Consumer("group", change = fun request -> request.SessionTimeoutMs <- 45_000)
+
+                    do! gather rig [ reader, one ]
+                    one.Slow(seconds 12.0)
+                    let! failure = reader.TryCommit(one, "t", 0, 1L)
+                    Expect.equal failure ErrorCode.CoordinatorNotAvailable "the first commit"
+                    one.Slow TimeSpan.Zero
+                    let! _ = reader.TryCommit(one, "t", 0, 2L)
+                    let! _ = reader.TryCommit(one, "t", 0, 1L)
+                    let! offsets = committed one "group"
+                    Expect.equal offsets [ ("t", 0), expected ] "offsets"
+                })
+
         for name, software, isSameConnection, waits in
             [
                 "librdkafka's new member id replaces the one that has committed", "librdkafka", true, false

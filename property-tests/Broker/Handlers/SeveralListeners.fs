@@ -81,6 +81,7 @@ let private sharedAddress =
                     let! response = desk.Ask<_, ApiVersionsResponse>(hello, 5)
                     Expect.equal response.ErrorCode expected $"a client that expects node {nodeId}"
 
+            time.Advance(TimeSpan.FromSeconds 1.0)
             do! one.Broker.Cluster.LeaveAsync(TimeSpan.FromSeconds 10.0)
             let! _ = other.Broker.Topics.CatchUpCatalogAsync()
             let! alone = other.Ask<_, MetadataResponse>(MetadataRequest(Topics = topics), 12)
@@ -88,6 +89,24 @@ let private sharedAddress =
             Expect.equal [ for broker in alone.Brokers -> broker.NodeId ] [ 1 ] "the address keeps its id"
             let! listed = other.Ask<_, ListGroupsResponse>(ListGroupsRequest(), 4)
             Expect.equal listed.Groups.Length 1 "and its groups"
+        })
+
+let private inheritedAddress =
+    testCaseTask "a node that only inherits an address is listed with its own id" (fun () ->
+        task {
+            let space, time = MemorySpace(), ManualTime()
+            let! witness = join space time 9001 [ "outside", 19001 ]
+            let! former = join space time 9002 [ "outside", 19002 ]
+            do! former.Broker.Cluster.LeaveAsync(TimeSpan.FromSeconds 10.0)
+            let! _ = witness.Broker.Topics.CatchUpCatalogAsync()
+            Expect.equal witness.Broker.Cluster.Nodes.All.Count 1 "the witness has seen it leave"
+            time.Advance(TimeSpan.FromSeconds 2.0)
+            let! successor = join space time 9003 [ "outside", 19002 ]
+            let! _ = witness.Broker.Topics.CatchUpCatalogAsync()
+
+            for desk in [ witness; successor ] do
+                let nodes = desk.Broker.Cluster.NodesBehind "outside"
+                Expect.equal [ for node in nodes.All -> node.Id, node.Port ] [ 1, 19001; 3, 19002 ] "nodes"
         })
 
 let private addresses =
@@ -208,4 +227,4 @@ let private localhost =
         Expect.isEmpty (warnings "kafka.example.com" [ "203.0.113.7" ]) "a good address"
 
 let tests =
-    testList "several listeners" [ addresses; sharedAddress; stored; localhost ]
+    testList "several listeners" [ addresses; sharedAddress; inheritedAddress; stored; localhost ]

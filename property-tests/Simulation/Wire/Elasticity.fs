@@ -75,32 +75,22 @@ let private consumerFollows (software: string) (errors: int) (fleet: Fleet) =
         Expect.equal rejected errors "a consumer that stays gets an error in each round"
     }
 
-let private orderIsKept (software: string) (version: string) (isIdempotent: bool) (fleet: Fleet) =
+let private orderIsKept (fleet: Fleet) =
     task {
-        let! client, moved, _ = afterGrowth fleet software version
-
-        let! producerId =
-            if isIdempotent then
-                newProducerId client
-            else
-                Task.FromResult -1L
+        let! client, moved, _ = afterGrowth fleet "apache-kafka-java" "4.4.0"
+        let! producerId = newProducerId client
 
         let send (error: ErrorCode) (number: int) =
             expect error (client.Send<_, ProduceResponse>(timeout, 7, batchOf producerId moved number))
 
-        let first = if isIdempotent then 1 else 0
-
-        if isIdempotent then
-            do! send ErrorCode.None 0
-
-        do! Task.WhenAll [ for number in first..3 -> send ErrorCode.NotLeaderOrFollower number ]
-        do! fleet.Sleep 100
-        do! Task.WhenAll [ for number in first..4 -> send ErrorCode.None number ]
+        do! send ErrorCode.None 0
+        do! Task.WhenAll [ for number in 1..3 -> send ErrorCode.NotLeaderOrFollower number ]
+        do! Task.WhenAll [ for number in 1..4 -> send ErrorCode.None number ]
     }
 
 let private withoutAcks (fleet: Fleet) =
     task {
-        let! client, moved, fetch = afterGrowth fleet "librdkafka" "2.0.2"
+        let! client, moved, fetch = afterGrowth fleet "librdkafka" "2.16.0"
         let request = batchOf -1L moved 0
         request.Acks <- 0s
         client.Send<_, ProduceResponse>(timeout, 7, request) |> ignore
@@ -210,11 +200,35 @@ let private oneLeaderForKafkaJs (fleet: Fleet) =
             let! views = Task.WhenAll [ for number in 1..3 -> metadataAt (connect number) 6 ]
             chosen.Add(views |> Seq.collect leadersIn |> Seq.distinct |> Seq.exactlyOne)
 
+            let! found =
+                (connect 2).Send<_, FindCoordinatorResponse>(timeout, 2, FindCoordinatorRequest(Key = "g"))
+
+            Expect.equal found.NodeId (Seq.last chosen) "the leader is also the coordinator"
+
         Expect.equal (Set chosen) (Set [ 1; 2; 3 ]) "machines use different brokers"
         let kafkaGo = fleet.Connect 1
         do! expect ErrorCode.None (kafkaGo.Send<_, ApiVersionsResponse>(timeout, 0, ApiVersionsRequest()))
         let! metadata = metadataAt kafkaGo 6
         Expect.equal (Set(leadersIn metadata)) (Set [ 1; 2; 3 ]) "another client with the same version of Metadata"
+    }
+
+let private kafkaJsLearnsOfDeparture (fleet: Fleet) =
+    task {
+        let producer, other = fleet.Connect 1, fleet.Connect 1
+        let send = batchOf -1L 0 0
+        send.TransactionalId <- "x"
+
+        let expectAll (error: ErrorCode) =
+            Task.WhenAll [
+                expect error (producer.Send<_, ProduceResponse>(timeout, 7, send))
+                expect ErrorCode.None (other.Send<_, ProduceResponse>(timeout, 8, send))
+            ]
+
+        do! expectAll ErrorCode.None
+        do! fleet.Stop(3, 1000)
+        do! fleet.Sleep 500
+        do! expectAll ErrorCode.NotLeaderOrFollower
+        do! expectAll ErrorCode.None
     }
 
 /// Brokers join, restart and stay unconnected at random. The log must have exactly the acknowledged records.
@@ -292,14 +306,15 @@ let private scenarios: (string * (int -> Fleet) * (Fleet -> Task<unit>)) list =
         "Java's default producer moves", connected 2, producerFollows java true (true, true)
         "Java without idempotence stays", connected 2, producerFollows java false (false, false)
         "librdkafka moves without an error", connected 2, producerFollows "librdkafka 2.8.0" false (true, false)
-        "an old librdkafka moves", connected 2, producerFollows "librdkafka 2.0.2" false (true, true)
+        "an old librdkafka stays without idempotence",
+        connected 2,
+        producerFollows "librdkafka 2.0.2" false (false, false)
         "librdkafka with aliases moves", connected 2, producerFollows "librdkafka 2.16.0" true (true, true)
         "franz-go moves", connected 2, producerFollows "kgo 1.21.0" true (true, true)
         "other producers stay", connected 2, producerFollows "sarama 1.45.0" true (false, false)
         "Java's consumer moves", connected 2, consumerFollows "apache-kafka-java" 4
         "other consumers stay", connected 2, consumerFollows "sarama" 0
-        "a first batch stays, and later ones keep their order", connected 2, orderIsKept "apache-kafka-java" "4" true
-        "batches without sequences keep their order", connected 2, orderIsKept "librdkafka" "2.0.2" false
+        "a first batch stays, and later ones keep their order", connected 2, orderIsKept
         "records with acks=0 are stored", connected 2, withoutAcks
         "a producer that does not move is served", connected 2, stubbornProducer
         "a flapping broker does not keep clients moving", connected 2, flappingBroker
@@ -307,6 +322,7 @@ let private scenarios: (string * (int -> Fleet) * (Fleet -> Task<unit>)) list =
         "a new broker names all leaders at once", connected 2, newBrokerSpreads
         "groups are spread, and listed once", connected 4, groupsAreSpread
         "KafkaJS gets one leader", connected 3, oneLeaderForKafkaJs
+        "KafkaJS learns that another broker has left", connected 3, kafkaJsLearnsOfDeparture
         "random changes lose no record", connected 2, randomChanges
         "connections follow added brokers", balanced, connectionsAreBalanced "apache-kafka-java" true
         "other clients keep their connections", balanced, connectionsAreBalanced "sarama" false
