@@ -17,7 +17,7 @@ internal enum Quirk
     NeedsAliases = 1 << 0,
 
     /// <summary>Before 2.10, librdkafka takes nodes with the same host and port for one.</summary>
-    /// <remarks>Test: <c>kcat reaches aliases</c>.</remarks>
+    /// <remarks>Test: <c>Metadata on a replaced connection learns its producer</c>.</remarks>
     MergesEqualAddresses = 1 << 1,
 
     /// <summary>librdkafka can send a later batch first, and treats the resulting error as fatal.</summary>

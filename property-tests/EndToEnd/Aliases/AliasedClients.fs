@@ -146,14 +146,16 @@ let private reconnecting =
         let metadata =
             RawClients.frame (Messages.MetadataRequest(Topics = topics, AllowAutoTopicCreation = true)) 9
 
-        let connect (correlationId: int) =
+        let connectAs (version: string) (correlationId: int) =
             let request =
-                Messages.ApiVersionsRequest(ClientSoftwareName = "librdkafka", ClientSoftwareVersion = "2.16.0")
+                Messages.ApiVersionsRequest(ClientSoftwareName = "librdkafka", ClientSoftwareVersion = version)
 
             let caller, frame = brokers[0].Connect(), RawClients.frame request 3
             Buffers.Binary.BinaryPrimitives.WriteInt32BigEndian(frame.AsSpan 8, correlationId)
             caller.Ask<Messages.ApiVersionsResponse> frame |> ignore
             caller
+
+        let connect = connectAs "2.16.0"
 
         let produce () =
             sequence.Value <- sequence.Value + 1
@@ -170,7 +172,12 @@ let private reconnecting =
             caller.Ask<Messages.MetadataResponse>(Array.concat frames).Brokers.Length
 
         soon "aliases" (fun () -> told (connect 90) [ metadata; metadata; produce () ] = connections)
-        Expect.equal (told (connect 90) [ metadata ]) 1 "a client that sends no batch")
+        Expect.equal (told (connect 90) [ metadata ]) 1 "a client that sends no batch"
+
+        let old =
+            (connectAs "2.0.2" 90).Ask<Messages.MetadataResponse>(Array.concat [ metadata; metadata; produce () ])
+
+        Expect.equal (old.Brokers |> Array.distinctBy _.Host).Length connections "an old librdkafka's hosts")
 
 let private storeOn (mock: S3Mock.S3Mock) =
     ("STORAGE_ENGINE", "s3://test")
