@@ -106,15 +106,18 @@ internal sealed record MemoryPlan
     public static MemoryPlan For(BrokerOptions options, long heapBytes, int cores = 1)
     {
         var scale = (int)Math.Clamp(Math.Min(heapBytes / HeapBytesPerScale, cores / CoresPerScale), 1, MaxScale);
-        var largeRequestBytes = Math.Min(512 * MiB, heapBytes / 4);
+        var kind = StoreKinds.Of(options.Get(BrokerFlags.StorageEngine));
+
+        // Records in flight share the half that a store in memory leaves. Clients then wait, but nothing fails.
+        var transitBytes = kind == StoreKind.Memory ? heapBytes / 2 : heapBytes;
         var connectionBytes = ConnectionBytes + (options.HasCertificate ? TlsConnectionBytes : 0);
 
         // The broker that follows has each state twice: as its store has it, and as the standby has it.
         var copies = options.Has(BrokerFlags.StandbyStore) ? 2 : 1;
 
         // Consumers must find the last two commits in the cache.
-        var isObjectStore = StoreKinds.Of(options.Get(BrokerFlags.StorageEngine)).IsObjectStore();
-        var cacheBytes = Math.Min(64 * MiB * scale, heapBytes / (isObjectStore ? 8 : 20));
+        var isObjectStore = kind.IsObjectStore();
+        var cacheBytes = Math.Min(64 * MiB * scale, transitBytes / (isObjectStore ? 8 : 20));
 
         // A distant bucket needs large entries beside the objects in flight. A switchover swaps the two stores.
         var hasBucket = isObjectStore || StoreKinds.Of(options.Get(BrokerFlags.StandbyStore)).IsObjectStore();
@@ -126,19 +129,19 @@ internal sealed record MemoryPlan
             StateBytes = heapBytes / 8 * 3 / copies,
             EntryBatches = (int)Math.Min(65_536, heapBytes / 32 / 1024),
             CacheBytes = options.Get(BrokerFlags.CacheBytes) ?? cacheBytes,
-            ReadAheadBytes = Math.Min(256 * MiB, heapBytes / 8 / copies),
+            ReadAheadBytes = Math.Min(256 * MiB, transitBytes / 8 / copies),
             StandbyBytes = Math.Min(128 * MiB, standbyBytes) * (copies - 1),
             CompactionBytes = options.Get(BrokerFlags.CompactionMemory)
-                ?? Math.Min(UsualCompactionBytes, heapBytes / 8),
+                ?? Math.Min(UsualCompactionBytes, transitBytes / 8),
             MergeJobs = CompactorOptions.UsualMergeJobs * scale,
             MemoryStoreBytes = heapBytes / 2,
             LakeBytes = Math.Min(Math.Clamp(heapBytes / 8, 64 * MiB, 128 * MiB * scale), heapBytes / 4),
             SmallRequestBytes = Math.Min(128 * MiB, heapBytes / 16),
             BeginningBytes = Math.Min(32 * MiB, heapBytes / 32),
-            LargeRequestBytes = largeRequestBytes,
+            LargeRequestBytes = Math.Min(512 * MiB, transitBytes / 4),
             MaxRequestBytes = options.Get(BrokerFlags.MaxRequestBytes)
-                ?? (int)Math.Min(UsualRequestBytes, largeRequestBytes),
-            FetchBytes = Math.Min(256 * MiB, heapBytes / 8),
+                ?? (int)Math.Min(UsualRequestBytes, heapBytes / 4),
+            FetchBytes = Math.Min(256 * MiB, transitBytes / 8),
             MessageBytes = Math.Min(1024 * MiB, heapBytes / 4),
             WorkBytes = Math.Min(1024 * MiB, heapBytes / 4),
             VerdictBytes = Math.Min(16 * MiB, heapBytes / 32),

@@ -65,6 +65,13 @@ internal static class ClusterOpener
         CatalogReplica? known = null;
         var history = options.HistoryIn(store);
         var maxBytes = (store.Limits.DataObjectBytes > 0 ? options.MaxPutBytes : null) ?? options.MaxEntryBytes;
+        var budget = new StateBudget(options.StateBytes, options.TimeProvider, options.OnNotice);
+        if (options.Disk?.InMemory is { } volume)
+        {
+            volume.StateBytes = () => budget.Size.IndexBytes + budget.Size.LastingBytes;
+            budget.RoomBesideStore = () => volume.RoomForState;
+        }
+
         var replicaOptions = options.Tuning.Replicas(new ReplicaOptions
         {
             CommitInterval = options.CommitInterval ?? store.Limits.DefaultCommitInterval,
@@ -73,7 +80,7 @@ internal static class ClusterOpener
             ShardCount = () => identity.ShardCount + (known?.Current.State.AddedShards ?? 0),
             MaxHeadBytes = options.MaxHeadBytes,
             MaxBatchesPerEntry = options.MaxBatchesPerEntry,
-            StateBudget = new StateBudget(options.StateBytes, options.TimeProvider, options.OnNotice),
+            StateBudget = budget,
             Room = new StoreRoom { Disk = options.Disk },
             IsShared = store.Limits.IsShared,
             ReadsStandby = options.IsReadOnly,

@@ -49,6 +49,9 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     /// <summary>Called after each change that leaves the index large. Must not block or throw.</summary>
     internal Action? OnIndexLarge { get; set; }
 
+    /// <summary>Returns the most memory that a store in the same heap leaves for the states.</summary>
+    internal Func<long> RoomBesideStore { get; set; } = static () => long.MaxValue;
+
     /// <summary>Whether idle clients have to move to the archive now, before new ones are refused.</summary>
     public bool IsLastingLarge => Size.LastingBytes > capacityBytes / 2;
 
@@ -96,7 +99,10 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
 
     /// <summary>Whether the states may grow by this much whatever the precedence of their commands.</summary>
     internal bool IsAmpleFor(StateSize growth) =>
-        Size + growth is var after && after.LastingBytes <= MostLastingBytes(Precedence.NewWork) && IndexShare(after) <= 1;
+        Size + growth is var after
+        && after.LastingBytes <= MostLastingBytes(Precedence.NewWork)
+        && IndexShare(after) <= 1
+        && FitsBesideStore(after);
 
     /// <summary>Returns the refusal of a command that does not fit, and reports it; null if the command fits.</summary>
     /// <param name="precedence">The command's precedence.</param>
@@ -119,6 +125,13 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
                 + "memory. Delete topics or groups, or raise --memory-limit");
         }
 
+        if (precedence < Precedence.Settings && !FitsBesideStore(after))
+        {
+            return Refuse(
+                "The records in memory:// and the cluster's state have filled the broker's memory. Delete topics or "
+                + "records, raise --memory-limit, or use another store");
+        }
+
         return IndexShare(after) > 1
             ? Refuse(
                 "The batch index has reached its memory limit, and compaction has not caught up yet. Try again, or "
@@ -131,6 +144,8 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     /// quarter of the budget, so that producers can go on.
     /// </summary>
     private double IndexShare(StateSize size) => (double)size.IndexBytes / Math.Max(capacityBytes - size.LastingBytes, capacityBytes / 4);
+
+    private bool FitsBesideStore(StateSize size) => size.IndexBytes + size.LastingBytes <= RoomBesideStore();
 
     private long MostLastingBytes(Precedence precedence) => capacityBytes / 8 * (int)precedence;
 

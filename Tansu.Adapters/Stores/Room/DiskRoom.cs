@@ -53,6 +53,9 @@ public sealed class DiskRoom
     /// <summary>Whether room was short at the last measurement.</summary>
     public bool IsShort => _level >= RoomLevel.Short;
 
+    /// <summary>The volume of a store in memory, which shares the heap with the state; otherwise null.</summary>
+    internal MemoryVolume? InMemory => _volume as MemoryVolume;
+
     /// <summary>The level at the last measurement.</summary>
     internal RoomLevel Level => _level;
 
