@@ -57,7 +57,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
             }
 
             NoteTopic(topic.Name, topic.PartitionCount);
-            if (!_hasBurst && header.LastOffsetDelta + 1L >= Pace.Window && watches.IsStoreSlow())
+            if (!_hasBurst && header.LastOffsetDelta + 1L >= Pace.Window && watches.IsSlowFor(connection))
             {
                 _hasBurst = true;
                 Observe(AliasObservation.NewBurst(watches.OfferFor(context), _meter.Period));
@@ -175,7 +175,7 @@ internal sealed class ProducerWatch(ProducerWatches watches, ConnectionInfo conn
     {
         _redirection = _redirection?.TryContinue() == true ? _redirection : null;
         _streak = Pace.extend(_streak, period);
-        if (connection.WasHeldBackLately || !watches.IsStoreSlow())
+        if (connection.WasHeldBackLately || !watches.IsSlowFor(connection))
         {
             return;
         }

@@ -28,9 +28,9 @@ internal sealed class ProducerWatches(
     public AliasGrants Grants => grants;
 
     /// <summary>Finds the watch for a producer's request; null on a fast store.</summary>
-    public ProducerWatch? Of(RequestContext context)
+    public ProducerWatch? Of(RequestContext context, bool mayBeAlias = false)
     {
-        if (!_watches.TryGetValue(context.Connection, out var watch) && IsStoreSlow())
+        if (!_watches.TryGetValue(context.Connection, out var watch) && (mayBeAlias || IsSlowFor(context.Connection)))
         {
             watch = new ProducerWatch(this, context.Connection, new ProducerAdvice(advice, nodesFor));
             _watches.AddOrUpdate(context.Connection, watch);
@@ -53,7 +53,7 @@ internal sealed class ProducerWatches(
 
     /// <summary>Finds the watch for a producer's Metadata request; null if the client cannot get aliases.</summary>
     public ProducerWatch? OfMetadata(RequestContext context) =>
-        !_isStoreFast && context.Connection.Has(Quirk.NeedsAliases) ? Of(context) : null;
+        context.Connection.Has(Quirk.NeedsAliases) ? Of(context, grants.Expects(context.Connection)) : null;
 
     /// <summary>Counts a Metadata request, and returns its layout; null for the usual leaders.</summary>
     public ProducerLayout? LayoutFor(RequestContext context, LiveNodes nodes) =>
@@ -70,6 +70,9 @@ internal sealed class ProducerWatches(
         var most = settings.Get(BrokerFlags.NodeAliases);
         return new(nodes.Candidates, nodes.IsSpread, most, spellings, context.Connection.SpareConnections());
     }
+
+    /// <summary>Whether a connection's records take long enough for windows to matter.</summary>
+    public bool IsSlowFor(ConnectionInfo connection) => connection.WaitsForDataStore || IsStoreSlow();
 
     /// <summary>Whether commits are slow enough for windows to matter.</summary>
     public bool IsStoreSlow()

@@ -38,7 +38,7 @@ internal static class HandlerList
         };
         var table = new ApiTable(
         [
-            new ProduceHandler(records, transactions, watches, leaders, hints),
+            new ProduceHandler(records, transactions, watches, leaders, hints, new(broker.Advice, broker.TimeProvider)),
             new FetchHandler(records, cluster, leaders, hints),
             new ListOffsetsHandler(topics),
             new MetadataHandler(topics, cluster, watches),

@@ -79,6 +79,9 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>The group member that has last sent an offset commit; null before the first.</summary>
     internal string? CommitterId { get; set; }
 
+    /// <summary>Whether the client has produced to a topic that bypasses the log store.</summary>
+    internal bool WaitsForDataStore { get; set; }
+
     /// <summary>Whether the client's correlation ids go on from an earlier connection.</summary>
     public bool IsReconnected { get; set; }
 

@@ -66,6 +66,10 @@ internal sealed class ProducePlan(
     /// </summary>
     public bool MustEnterTransaction { get; private set; }
 
+    /// <summary>The topic of the first batch; null if there is none, or if batches bypass the log store.</summary>
+    public string? LoggedTopic =>
+        _parts is [{ BypassesLogStore: false, Batches: [var first, ..] }, ..] ? first.Topic.Name : null;
+
     /// <summary>Whether <see cref="RecompressAsync"/> has work to do before anything is submitted.</summary>
     public bool MustRecompress => _recompressions is not null;
 
@@ -368,7 +372,10 @@ internal sealed class ProducePlan(
             records,
             recompression,
             answer);
-        PartOf(shard).Batches.Add(batch);
+        var part = PartOf(shard);
+        part.Batches.Add(batch);
+        part.BypassesLogStore |= configs.BypassesLogStore && recordAccess.DataStore is not null;
+        context.Connection.WaitsForDataStore |= part.BypassesLogStore;
     }
 
     private bool TryTouchTransaction(
@@ -618,6 +625,9 @@ internal sealed class ProducePlan(
 
         public List<Batch> Batches { get; } = [];
 
+        /// <summary>Whether a topic asks for the data store. Since the response waits, all batches go there.</summary>
+        public bool BypassesLogStore { get; set; }
+
         /// <summary>The stamp of the batches with LogAppendTime, once they are submitted.</summary>
         public AppendStamp Stamp { get; private set; }
 
@@ -662,7 +672,12 @@ internal sealed class ProducePlan(
             var command = transaction is not null && Batches.Exists(static batch => batch.IsTransactional)
                 ? transaction.CommandOf(toAppend)
                 : ShardCommand.NewAppendBatches(toAppend);
-            return shard.Replica.SubmitAsync(command, new Payload(slices, groups), timeout, chain, isBrief: true);
+            var payload = new Payload(slices, groups)
+            {
+                BypassesLogStore = BypassesLogStore,
+                IsStamped = Stamp is { TimeMs: not 0, IsProvisional: false },
+            };
+            return shard.Replica.SubmitAsync(command, payload, timeout, chain, isBrief: true);
         }
 
         public void RefuseAll(ErrorCode error, string? message = null)

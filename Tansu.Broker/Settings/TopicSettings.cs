@@ -30,6 +30,7 @@ internal sealed class TopicSettings
         _isCompacted = cleanup.Compacts;
         DeletesRecords = cleanup.Deletes;
         UsesLogAppendTime = TopicConfig.effective("message.timestamp.type", configs) == "LogAppendTime";
+        BypassesLogStore = TopicConfig.effective(TopicConfig.BypassLogStore, configs) == "true";
         AppendTimeRetentionMs = UsesLogAppendTime && cleanup.Deletes ? cleanup.RetentionMs : -1;
         Compression = TopicConfig.effective("compression.type", configs) switch
         {
@@ -53,6 +54,9 @@ internal sealed class TopicSettings
 
     /// <summary>Whether records get the broker's time instead of the producer's.</summary>
     public bool UsesLogAppendTime { get; }
+
+    /// <summary>Whether records go directly to the data store, if there is one.</summary>
+    public bool BypassesLogStore { get; }
 
     /// <summary>The retention time if it counts from LogAppendTime; otherwise -1.</summary>
     public long AppendTimeRetentionMs { get; }

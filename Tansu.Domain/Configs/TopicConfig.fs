@@ -125,6 +125,25 @@ module TopicConfig =
         |]
         |> Array.map (fun definition -> { definition with IsInternal = true })
 
+    /// The configuration that sends a topic's records straight to the data store of tiered storage.
+    [<Literal>]
+    let BypassLogStore = "tansu.bypass.log.store"
+
+    /// The configurations of storage, which Kafka does not have. Older brokers ignore them, so they need no level.
+    let private ofStorage = [|
+        {
+            define
+                BypassLogStore
+                ConfigType.Boolean
+                "false"
+                null
+                Anything
+                "With tiered storage, whether records go directly to the data store, which is slower but spares the \
+                 log store." with
+                IsInternal = true
+        }
+    |]
+
     /// The configurations of tables, which Kafka does not have.
     let private ofLake =
         let text name defaultValue rule =
@@ -455,11 +474,12 @@ module TopicConfig =
     |]
 
     /// The definitions, ordered by name.
-    let definitions = Array.concat [ ofKafka; ofSchemas; ofLake ] |> Array.sortBy _.Name
+    let definitions =
+        Array.concat [ ofKafka; ofSchemas; ofLake; ofStorage ] |> Array.sortBy _.Name
 
     /// The names of the configurations that Apache Kafka rejects.
     let unknownToKafka =
-        Array.append ofSchemas ofLake |> Array.map _.Name |> Set.ofArray
+        Array.concat [ ofSchemas; ofLake; ofStorage ] |> Array.map _.Name |> Set.ofArray
 
     /// Refuses schema validation and tables while older brokers may run. These would store every record, and delete
     /// records that a table lacks.

@@ -196,14 +196,19 @@ internal sealed class ShardOpener(
     private async Task<ShardReplica> OpenReplicaAsync(
         IEventLog log, int index, ShardObserver observer, CancellationToken cancellationToken)
     {
-        var ofShard = replicaOptions with { WriterPlace = index };
         var decider = options.Tuning.Rules(new ShardDecider(Settings, ClusterIdentity.FirstLevel(identity, index)));
         var watcher = options.Tuning.Observer(index, observer);
         var isNew = WasStoreEmpty && index < identity.ShardCount;
         ShardReplica replica = null!;
-        var payloads = store is { Limits.IsShared: true, Marks: not null }
-            ? new MarkedBlobs(store.PayloadBlobs, IsMarked, MarkAsync)
-            : store.PayloadBlobs;
+        IBlobStore Marked(IBlobStore blobs) =>
+            store is { Limits.IsShared: true, Marks: not null } ? new MarkedBlobs(blobs, IsMarked, MarkAsync) : blobs;
+        var payloads = Marked(store.PayloadBlobs);
+        var ofShard = replicaOptions with
+        {
+            WriterPlace = index,
+            BypassBlobs = store.BypassBlobs is { } bypass ? Marked(bypass) : null,
+            LargePayloadBytes = store.Limits.LargePayloadBytes,
+        };
         if (store.Limits.IsShared && index >= identity.ShardCount)
         {
             return replica = ShardReplica.OpenUnread(

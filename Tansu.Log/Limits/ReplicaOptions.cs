@@ -1,6 +1,7 @@
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
+using Tansu.Domain;
 using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
@@ -25,6 +26,15 @@ public sealed record ReplicaOptions
     /// any entry becomes a data object.
     /// </summary>
     public int DataObjectBytes { get; init; }
+
+    /// <summary>The place of the data objects that bypass the log store; null without a data store.</summary>
+    public IBlobStore? BypassBlobs { get; init; }
+
+    /// <summary>A payload of this many bytes bypasses the log store, whatever its topic's setting.</summary>
+    public int LargePayloadBytes { get; init; } = int.MaxValue;
+
+    /// <summary>Returns the subjects of a command, which others do not pass. Simulations replace it.</summary>
+    public Func<ShardCommand, Subject[]> SubjectsOf { get; init; } = Overtaking.subjectsOf;
 
     /// <summary>
     /// Whether other brokers may append to the log. If not, the replica reads nothing after its start and never polls.

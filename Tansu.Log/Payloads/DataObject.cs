@@ -15,6 +15,9 @@ internal sealed class DataObject(ReadOnlyMemory<byte>[] slices, int length, Func
 
     public bool IsWanted => isWanted();
 
+    /// <summary>Whether the object goes to the data store of tiered storage, whatever its size.</summary>
+    public bool BypassesLogStore { get; set; }
+
     /// <summary>The object's name in the store. A repeated upload gets a new name.</summary>
     public string Name { get; set; } = "";
 

@@ -49,7 +49,8 @@ internal sealed class DataObjectUploader(
             try
             {
                 var begun = options.TimeProvider.GetTimestamp();
-                await blobs.PutAsync(content.Name, Sequences.Of(content.Slices), cancellation.Token);
+                var target = content.BypassesLogStore ? options.BypassBlobs! : blobs;
+                await target.PutAsync(content.Name, Sequences.Of(content.Slices), cancellation.Token);
                 options.EntrySize.Note(content.Length, options.TimeProvider.GetElapsedTime(begun));
                 measures.Uploads.Record(content.Length);
                 return;

@@ -19,6 +19,9 @@ public sealed class CommandChain
     /// <summary>The number by which the log's writer knows the chain; never 0.</summary>
     internal long Id { get; } = Interlocked.Increment(ref LastId);
 
+    /// <summary>The id of the newest chain in this process.</summary>
+    internal static long NewestId => Interlocked.Read(ref LastId);
+
     /// <summary>Whether a command of the chain was abandoned.</summary>
     public bool IsBroken => _reason is not null;
 

@@ -1,10 +1,11 @@
+using System.Runtime.InteropServices;
 using Tansu.Adapters.Threads;
 
 namespace Tansu.Log;
 
 /// <summary>
 /// The commands that wait for a replica's loop, in the order they were submitted. Any thread adds commands; the loop
-/// takes them.
+/// takes them. A command passes those that wait for an upload, unless it depends on them.
 /// </summary>
 internal sealed class CommandQueue<TCommand, TReply>
 {
@@ -12,7 +13,8 @@ internal sealed class CommandQueue<TCommand, TReply>
     private const int FewAbandoned = 64;
 
     private readonly Lock _lock = new();
-    private readonly Queue<PendingCommand<TCommand, TReply>> _waiting = new();
+    private readonly List<PendingCommand<TCommand, TReply>> _waiting = [];
+    private readonly HeldCommands<TCommand, TReply> _held;
     private readonly PayloadPacker<TCommand, TReply> _packer;
     private readonly ReplicaOptions _options;
     private readonly WakeSignal _wakeSignal;
@@ -31,6 +33,7 @@ internal sealed class CommandQueue<TCommand, TReply>
     {
         _options = options;
         _wakeSignal = wakeSignal;
+        _held = new(options);
         _packer = new PayloadPacker<TCommand, TReply>(_waiting, options, uploader, wakeSignal.Wake);
     }
 
@@ -78,7 +81,7 @@ internal sealed class CommandQueue<TCommand, TReply>
 
             Invariant.Require(pending.Queue is null && !pending.IsForwarded, "the queue has own commands, each once");
             pending.Queue = this;
-            _waiting.Enqueue(pending);
+            _waiting.Add(pending);
             _packer.OnAdded(pending);
         }
 
@@ -93,8 +96,8 @@ internal sealed class CommandQueue<TCommand, TReply>
     }
 
     /// <summary>
-    /// Takes the commands for the next entry: the first ones, as many as fit. Takes none while the entry waits for
-    /// uploads of data objects; the loop is woken when they are complete.
+    /// Takes the commands for the next entry: the first ones that wait for no upload, as many as fit. The loop is woken
+    /// when an upload is complete.
     /// </summary>
     public List<PendingCommand<TCommand, TReply>> Take()
     {
@@ -109,11 +112,7 @@ internal sealed class CommandQueue<TCommand, TReply>
         List<PendingCommand<TCommand, TReply>>? abandoned = null;
         lock (_lock)
         {
-            if (_packer.TryStartEntry())
-            {
-                TakeInto(taken, _options.InlinePayloadBytes, ref abandoned);
-            }
-
+            TakeInto(taken, _packer.PackForEntry(), ref abandoned);
             _packer.CommittingSince = taken.Count > 0 ? _options.TimeProvider.GetTimestamp() : null;
         }
 
@@ -134,7 +133,7 @@ internal sealed class CommandQueue<TCommand, TReply>
         lock (_lock)
         {
             maxBytes = _packer.IsLogBusy ? _options.ForwardedBytes : maxBytes;
-            var room = Math.Max(0, Math.Min(maxBytes, _options.InlinePayloadBytes) - bytesAtWriter);
+            var room = Math.Min(maxBytes, _options.InlinePayloadBytes) - bytesAtWriter;
             TakeInto(taken, _packer.PackForWriter(room), ref abandoned);
         }
 
@@ -155,50 +154,87 @@ internal sealed class CommandQueue<TCommand, TReply>
         return (bytes, batches);
     }
 
+    /// <summary>Walks through the queue. All commands of a data object are taken together, or stay together.</summary>
     private void TakeInto(
-        List<PendingCommand<TCommand, TReply>> taken, long room, ref List<PendingCommand<TCommand, TReply>>? abandoned)
+        List<PendingCommand<TCommand, TReply>> taken,
+        Allowance allowance,
+        ref List<PendingCommand<TCommand, TReply>>? abandoned)
     {
         var (inlineBytes, batches) = SizeOf(taken);
-        DataObject? last = null;
-        while (_waiting.TryPeek(out var next))
+        var waiting = CollectionsMarshal.AsSpan(_waiting);
+        var kept = 0;
+        var next = 0;
+        while (next < waiting.Length
+            && taken.Count < _options.MaxCommandsPerEntry
+            && batches < _options.MaxBatchesPerEntry)
         {
-            // Read once, since it may change at any time.
-            var isAbandoned = next.IsAbandoned;
-            var isFull = taken.Count >= _options.MaxCommandsPerEntry || batches >= _options.MaxBatchesPerEntry;
-            if (next.DataObject is { } needed)
+            var unit = waiting.Slice(next, PayloadPacker<TCommand, TReply>.UnitLength(waiting[next..]));
+            if (allowance.LetsLargePass
+                && unit[0] is { DataObject: null, IsGathered: false, IsAbandoned: false, Payload.Length: > 0 }
+                && inlineBytes + unit[0].Payload.Length > allowance.ForLarge)
             {
-                // All commands of a data object go into the same entry.
-                if ((isFull && needed != last) || !needed.Upload.IsCompleted)
+                // The entry is full, and the next one follows at once.
+                break;
+            }
+
+            next += unit.Length;
+            if (!MayTake(unit, allowance, inlineBytes))
+            {
+                foreach (var pending in unit)
                 {
-                    return;
+                    _held.Add(pending);
+                    waiting[kept++] = pending;
                 }
 
-                last = needed;
+                continue;
             }
-            else
+
+            foreach (var pending in unit)
             {
-                // Abandoned commands need no room in the entry, and must not hold up the commands behind them.
-                var added = isAbandoned ? 0 : next.Payload.Length;
-                if (isFull || (added > 0 && inlineBytes + added > room))
+                pending.Queue = null;
+                _packer.OnRemoved(pending);
+                if (pending.IsAbandoned)
                 {
-                    return;
+                    (abandoned ??= []).Add(pending);
+                    continue;
                 }
 
-                inlineBytes += added;
-            }
-
-            _waiting.Dequeue().Queue = null;
-            _packer.OnRemoved(next);
-            if (isAbandoned)
-            {
-                (abandoned ??= []).Add(next);
-            }
-            else
-            {
-                taken.Add(next);
-                batches += next.Payload.Slices.Length;
+                taken.Add(pending);
+                inlineBytes += pending.DataObject is null ? pending.Payload.Length : 0;
+                batches += pending.Payload.Slices.Length;
             }
         }
+
+        _waiting.RemoveRange(kept, next - kept);
+        _held.Clear();
+    }
+
+    private bool MayTake(Span<PendingCommand<TCommand, TReply>> unit, Allowance allowance, long inlineBytes)
+    {
+        var first = unit[0];
+        if (first.DataObject is null && first.IsAbandoned)
+        {
+            return true;
+        }
+
+        foreach (var pending in unit)
+        {
+            if (!pending.IsAbandoned && _held.Blocks(pending))
+            {
+                return false;
+            }
+        }
+
+        if (first.DataObject is { } content)
+        {
+            return content.Upload.IsCompleted && allowance.TakesObjects;
+        }
+
+        var bytes = first.Payload.Length;
+        var room = bytes <= Allowance.SmallBytes ? allowance.ForSmall
+            : _held.IsEmpty || allowance.LetsLargePass ? allowance.ForLarge
+            : 0;
+        return !first.IsGathered && (bytes == 0 || inlineBytes + bytes <= room);
     }
 
     /// <summary>
@@ -232,21 +268,19 @@ internal sealed class CommandQueue<TCommand, TReply>
     private List<PendingCommand<TCommand, TReply>> RemoveAbandoned()
     {
         var removed = new List<PendingCommand<TCommand, TReply>>();
-        for (var left = _waiting.Count; left > 0; left--)
+        _waiting.RemoveAll(pending =>
         {
-            var pending = _waiting.Dequeue();
-            if (pending.DataObject is null && pending.IsAbandoned)
+            if (pending.DataObject is not null || !pending.IsAbandoned)
             {
-                // Without a queue, a later call of Release for this command does nothing.
-                _packer.ReleasePayload(pending);
-                pending.Queue = null;
-                removed.Add(pending);
+                return false;
             }
-            else
-            {
-                _waiting.Enqueue(pending);
-            }
-        }
+
+            // Without a queue, a later call of Release for this command does nothing.
+            _packer.ReleasePayload(pending);
+            pending.Queue = null;
+            removed.Add(pending);
+            return true;
+        });
 
         _abandoned = 0;
         return removed;

@@ -8,25 +8,43 @@ namespace Tansu.Log;
 /// </summary>
 /// <remarks>
 /// With <see cref="ReplicaOptions.DataObjectBytes"/> payloads that do not fit into one entry go into data objects
-/// together. Without it only a payload that is too large for any entry becomes a data object.
+/// together. Without it only a payload that is too large for any entry becomes a data object. Payloads that bypass the
+/// log store are gathered separately. The commands of a data object stand side by side in the queue.
 /// </remarks>
 /// <param name="waiting">The commands of the queue.</param>
 /// <param name="options">The sizes of entries and data objects.</param>
 /// <param name="uploader">Uploads the data objects.</param>
 /// <param name="wakeLoop">Called after each upload.</param>
 internal sealed class PayloadPacker<TCommand, TReply>(
-    Queue<PendingCommand<TCommand, TReply>> waiting,
+    List<PendingCommand<TCommand, TReply>> waiting,
     ReplicaOptions options,
     DataObjectUploader uploader,
     Action wakeLoop)
 {
-    /// <summary>The data objects of waiting commands, in the order of the commands.</summary>
+    /// <summary>The size of a full object for the data store, which still transfers quickly.</summary>
+    private const int GatheredObjectBytes = 2 * 1024 * 1024;
+
+    /// <summary>The least time between two objects for the data store that are not full, as on plain S3.</summary>
+    private static readonly TimeSpan GatherInterval = TimeSpan.FromMilliseconds(30);
+
+    /// <summary>The least time for gathering, in which the other requests of a producer's burst arrive.</summary>
+    private static readonly TimeSpan GatherLinger = TimeSpan.FromMilliseconds(3);
+
+    /// <summary>The data objects of waiting commands, the oldest first.</summary>
     private readonly List<DataObject> _packed = [];
 
     private readonly RecordRate _rate = new(options, uploader.LogName);
 
-    /// <summary>The payload bytes of waiting commands that are in no data object.</summary>
+    /// <summary>The payload bytes of waiting commands that are in no data object, and are not gathered.</summary>
     private long _looseBytes;
+
+    /// <summary>The payload bytes that wait for the next object for the data store.</summary>
+    private long _gatheredBytes;
+
+    /// <summary>Ends when the gathered payloads are due; null if there are none.</summary>
+    private Task? _gathering;
+
+    private long? _gatheredAt;
 
     /// <summary>How many data objects, from the first, the next entry waits for. 0 if it waits for none.</summary>
     private int _awaited;
@@ -42,6 +60,9 @@ internal sealed class PayloadPacker<TCommand, TReply>(
 
     /// <inheritdoc cref="RecordRate.IsLogBusy"/>
     public bool IsLogBusy => _rate.IsLogBusy;
+
+    /// <summary>The most bytes of small payloads that stay out of data objects.</summary>
+    private int SparedBytes => Math.Min(Allowance.AllSmallBytes, options.InlinePayloadBytes / 16);
 
     private bool PacksTogether => options.DataObjectBytes > 0;
 
@@ -64,41 +85,60 @@ internal sealed class PayloadPacker<TCommand, TReply>(
             && CommittingSince is { } since
             && options.TimeProvider.GetElapsedTime(since) >= options.CommitInterval);
 
+    /// <summary>The number of the first commands that belong together: those of a data object, or else one.</summary>
+    public static int UnitLength(ReadOnlySpan<PendingCommand<TCommand, TReply>> commands)
+    {
+        var length = 1;
+        var content = commands[0].DataObject;
+        while (content is not null && length < commands.Length && commands[length].DataObject == content)
+        {
+            length++;
+        }
+
+        return length;
+    }
+
     /// <summary>Notes a command at the end of the queue, and starts an upload if there is enough for one.</summary>
     public void OnAdded(PendingCommand<TCommand, TReply> pending)
     {
-        if (!PacksTogether && pending.Payload.Length > options.InlinePayloadBytes)
+        var payload = pending.Payload;
+        pending.IsGathered = options.BypassBlobs is not null
+            && payload.Length > 0
+            && (payload.BypassesLogStore || payload.Length >= options.LargePayloadBytes);
+        Count(pending, payload.Length);
+        if (pending.IsGathered)
+        {
+            Gather();
+        }
+        else if (PacksTogether)
+        {
+            _rate.Add(payload.Length);
+            if (FillsDataObject)
+            {
+                PackLoose(mayLeaveRest: true);
+            }
+        }
+        else if (payload.Length > options.InlinePayloadBytes)
         {
             Upload([pending]);
-            return;
-        }
-
-        _looseBytes += pending.Payload.Length;
-        if (!PacksTogether)
-        {
-            return;
-        }
-
-        _rate.Add(pending.Payload.Length);
-        if (FillsDataObject)
-        {
-            PackLoose(mayLeaveRest: true);
         }
     }
 
     /// <summary>
-    /// Whether the loop may take commands for its next entry. The entry waits for all data objects that were started
-    /// before the loop first asked, so that it stores all their commands. If there were none, it waits for those that
-    /// start now. At a high rate, uploads always are in flight, so the entry takes only the finished ones.
+    /// Starts the uploads that the next entry needs. In an object store, the entry waits for all data objects that were
+    /// started before the loop first asked, so that it stores all their commands. If there were none, it waits for
+    /// those that start now. Only small payloads get entries meanwhile. At a high rate, uploads always are in flight,
+    /// so the entry takes only the finished ones.
     /// </summary>
-    public bool TryStartEntry()
+    public Allowance PackForEntry()
     {
         Invariant.Require(
-            !Invariant.IsChecked
-            || _looseBytes == waiting.Sum(static pending => pending.DataObject is null ? pending.Payload.Length : 0L),
-            "the loose bytes are those of the waiting commands without a data object");
+            !Invariant.IsChecked || _looseBytes + _gatheredBytes
+                == waiting.Sum(static pending => pending.DataObject is null ? pending.Payload.Length : 0L),
+            "the loose and gathered bytes are those of the waiting commands without a data object");
         Invariant.Require(_packed.Count <= waiting.Count, "each packed data object has a waiting command");
         var started = _packed.Count;
+        PackGathered();
 
         // All payloads go into data objects if the entry cannot hold them: one request to the store for each, and one
         // for the entry.
@@ -107,7 +147,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
             PackLoose();
         }
 
-        if (_rate.IsHigh)
+        if (_rate.IsHigh || !PacksTogether)
         {
             _awaited = 0;
         }
@@ -119,14 +159,14 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         CommittingSince = null;
         for (var index = 0; index < _awaited; index++)
         {
-            if (!_packed[index].Upload.IsCompleted)
+            if (_packed[index] is { Upload.IsCompleted: false, BypassesLogStore: false })
             {
-                return false;
+                return new(ForLarge: 0, SparedBytes, LetsLargePass: false, TakesObjects: false);
             }
         }
 
         _awaited = 0;
-        return true;
+        return new(options.InlinePayloadBytes, options.InlinePayloadBytes, LetsLargePass: !PacksTogether);
     }
 
     /// <summary>
@@ -134,33 +174,33 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// another upload, or within its commit interval, so that objects grow with the load. On a busy log, latency counts
     /// more, so each interval has an upload.
     /// </summary>
-    /// <param name="room">The bytes that may be sent.</param>
-    /// <returns>The bytes of loose payloads that go to the writer now.</returns>
-    public long PackForWriter(long room)
+    /// <param name="room">The bytes that may be sent; negative if more are in flight.</param>
+    public Allowance PackForWriter(long room)
     {
         (_awaited, CommittingSince) = (0, null);
-        if (_looseBytes + _packed.Sum(static packed => (long)packed.Length) <= room)
+        PackGathered();
+        var packed = _packed.Where(static one => !one.BypassesLogStore);
+        if (_looseBytes + packed.Sum(static one => (long)one.Length) <= Math.Max(0, room))
         {
-            return room;
+            return new(room, room, LetsLargePass: true);
         }
 
-        var mayStart = (IsLogBusy && !_rate.IsHigh) || _packed.TrueForAll(static one => one.Upload.IsCompleted);
-        if (_looseBytes > 0 && _uploadPause.IsCompleted && mayStart)
+        var mayStart = (IsLogBusy && !_rate.IsHigh) || packed.All(static one => one.Upload.IsCompleted);
+        if (_looseBytes > 0 && _uploadPause.IsCompleted && mayStart && PackLoose(sparesSmall: room >= 0))
         {
-            PackLoose();
             _uploadPause = Task.Delay(options.CommitInterval, options.TimeProvider);
             _ = WakeLoopAfterAsync(_uploadPause);
         }
 
-        return 0;
+        return new(ForLarge: 0, room >= 0 ? SparedBytes : 0, LetsLargePass: false);
     }
 
-    /// <summary>Forgets the payload of a command that has left the queue at its head.</summary>
+    /// <summary>Forgets the payload of a command that has left the queue.</summary>
     public void OnRemoved(PendingCommand<TCommand, TReply> pending)
     {
         if (pending.DataObject is not { } dataObject)
         {
-            _looseBytes -= pending.Payload.Length;
+            Count(pending, -pending.Payload.Length);
         }
         else
         {
@@ -177,7 +217,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     {
         if (pending.DataObject is not { } dataObject)
         {
-            _looseBytes -= pending.Payload.Length;
+            Count(pending, -pending.Payload.Length);
         }
         else if (!dataObject.IsWanted)
         {
@@ -190,49 +230,115 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         pending.Payload = Payload.None;
     }
 
-    /// <summary>
-    /// Packs all loose payloads into data objects of about <see cref="ReplicaOptions.DataObjectBytes"/>.
-    /// </summary>
-    /// <param name="mayLeaveRest">Whether the small rest after a full object waits for further payloads.</param>
-    private void PackLoose(bool mayLeaveRest = false)
+    private void Count(PendingCommand<TCommand, TReply> pending, long bytes)
     {
-        var commands = new List<PendingCommand<TCommand, TReply>>();
-        var mostBytes = PacksTogether ? ObjectBytes : options.InlinePayloadBytes;
-        long length = 0;
-        foreach (var pending in waiting)
+        if (pending.IsGathered)
         {
-            // The commands of a data object stand side by side, so a command of another one ends it.
-            var added = pending.Payload.Length;
-            if (pending.DataObject is not null || (length > 0 && added > 0 && length + added > mostBytes))
-            {
-                UploadIfAny(commands, length);
-                (commands, length) = ([], 0);
-            }
-
-            if (pending.DataObject is null)
-            {
-                commands.Add(pending);
-                length += added;
-            }
+            _gatheredBytes += bytes;
         }
-
-        var leavesRest = mayLeaveRest && length < _looseBytes && length < mostBytes / 2;
-        UploadIfAny(commands, leavesRest ? 0 : length);
-        _looseBytes = leavesRest ? length : 0;
+        else
+        {
+            _looseBytes += bytes;
+        }
     }
 
-    private void UploadIfAny(List<PendingCommand<TCommand, TReply>> commands, long length)
+    /// <summary>Uploads a full object for the data store, or else sets the time for a smaller one.</summary>
+    private void Gather()
     {
-        if (length > 0)
+        if (_gatheredBytes >= Math.Min(GatheredObjectBytes, options.InlinePayloadBytes))
         {
-            Upload(commands);
+            _gathering = Task.CompletedTask;
+            PackGathered();
         }
+        else if (_gathering is null)
+        {
+            var rest = _gatheredAt is { } last ? GatherInterval - options.TimeProvider.GetElapsedTime(last) : default;
+            _gathering = Task.Delay(rest > GatherLinger ? rest : GatherLinger, options.TimeProvider);
+            _ = WakeLoopAfterAsync(_gathering);
+        }
+    }
+
+    private void PackGathered()
+    {
+        if (_gathering is { IsCompleted: true })
+        {
+            _gathering = null;
+            _gatheredAt = options.TimeProvider.GetTimestamp();
+            Pack(static pending => pending.IsGathered, 2L * GatheredObjectBytes, mayLeaveRest: false);
+        }
+    }
+
+    /// <summary>
+    /// Packs the loose payloads into data objects of about <see cref="ReplicaOptions.DataObjectBytes"/>. False if no
+    /// upload has started.
+    /// </summary>
+    /// <param name="mayLeaveRest">Whether the small rest after a full object waits for further payloads.</param>
+    /// <param name="sparesSmall">Whether a few small payloads stay loose, so that they can pass the uploads.</param>
+    private bool PackLoose(bool mayLeaveRest = false, bool sparesSmall = true)
+    {
+        var spare = sparesSmall ? SparedBytes : 0;
+        bool IsWanted(PendingCommand<TCommand, TReply> pending)
+        {
+            var isSpared = pending.Payload.Length <= Math.Min(Allowance.SmallBytes, spare);
+            spare -= isSpared ? pending.Payload.Length : 0;
+            return !isSpared && !pending.IsGathered;
+        }
+
+        return Pack(IsWanted, PacksTogether ? ObjectBytes : options.InlinePayloadBytes, mayLeaveRest);
+    }
+
+    /// <summary>
+    /// Packs the wanted commands, and the later ones that depend on them. Other commands move ahead of each new object,
+    /// so that its commands stand side by side. False if no upload has started.
+    /// </summary>
+    private bool Pack(Func<PendingCommand<TCommand, TReply>, bool> isWanted, long mostBytes, bool mayLeaveRest)
+    {
+        var before = _packed.Count;
+        var held = new HeldCommands<TCommand, TReply>(options);
+        var ordered = new List<PendingCommand<TCommand, TReply>>(waiting.Count);
+        var run = new List<PendingCommand<TCommand, TReply>>();
+        long length = 0;
+        void EndRun(bool uploads)
+        {
+            if (uploads && length > 0)
+            {
+                Upload([.. run]);
+            }
+
+            ordered.AddRange(run);
+            run.Clear();
+            length = 0;
+        }
+
+        foreach (var pending in waiting)
+        {
+            var added = pending.Payload.Length;
+            var joins = pending.DataObject is null && (held.Blocks(pending) || isWanted(pending));
+            if (pending.DataObject is not null || (joins && length > 0 && added > 0 && length + added > mostBytes))
+            {
+                EndRun(uploads: true);
+            }
+
+            (joins ? run : ordered).Add(pending);
+            length += joins ? added : 0;
+            if (joins || (pending.DataObject is not null && PacksTogether))
+            {
+                held.Add(pending);
+            }
+        }
+
+        EndRun(uploads: !(mayLeaveRest && _packed.Count > before && length < mostBytes / 2));
+        waiting.Clear();
+        waiting.AddRange(ordered);
+        return _packed.Count > before;
     }
 
     /// <summary>Starts to upload the commands' payloads as one data object.</summary>
     private void Upload(List<PendingCommand<TCommand, TReply>> commands)
     {
+        commands.ForEach(pending => Count(pending, -pending.Payload.Length));
         var dataObject = PayloadLayout.Pack(commands);
+        dataObject.BypassesLogStore = commands.Exists(static pending => pending.IsGathered);
         _packed.Add(dataObject);
         uploader.Start(dataObject);
         _ = WakeLoopAfterAsync(dataObject.Upload);

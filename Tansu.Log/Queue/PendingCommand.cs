@@ -33,6 +33,18 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
     /// <summary>The commands that this one must not overtake; null if there are none.</summary>
     public CommandChain? Chain => chain;
 
+    /// <summary>
+    /// The newest chain whose batches may pass this command's in the same partition. A later one may belong to the same
+    /// producer, which has reconnected.
+    /// </summary>
+    public long NewestChainId { get; } = payload.IsStamped ? 0 : CommandChain.NewestId;
+
+    /// <summary>The command's subjects for <see cref="Overtaking"/>; null until they are needed.</summary>
+    public Subject[]? Subjects { get; set; }
+
+    /// <summary>Whether the payload waits to be gathered into an object for the data store.</summary>
+    public bool IsGathered { get; set; }
+
     /// <summary>Identifies the client's connection, if the command has a chain.</summary>
     public virtual (object? Session, long Chain) Sender => (null, chain?.Id ?? 0);
 

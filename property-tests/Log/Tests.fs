@@ -12,6 +12,7 @@ let tests =
         Loops.tests
         Starting.tests
         Objects.tests
+        Passing.tests
         LostUploads.tests
         Following.tests
         Linking.tests

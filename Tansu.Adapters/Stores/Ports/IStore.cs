@@ -23,6 +23,9 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     IBlobStore PayloadBlobs => Blobs;
 
+    /// <summary>Like <see cref="PayloadBlobs"/>, for objects that bypass the log store; null with one store.</summary>
+    IBlobStore? BypassBlobs => null;
+
     /// <summary>The objects that lie beside the logs. Brokers can use them while a data store is away.</summary>
     IBlobStore FirstBlobs => Blobs;
 

@@ -16,6 +16,7 @@ public sealed class TwoStores : IStore, ILogSignal
     {
         (First, Data) = (first, data);
         PayloadBlobs = new LargePayloadBlobs(first.Blobs, data, data.Clock, first.Limits.LargePayloadBytes);
+        BypassBlobs = new LargePayloadBlobs(first.Blobs, data, data.Clock, largeBytes: 0);
         Blobs = new TwoStoreBlobs(first.Blobs, data);
         Limits = first.Limits with { ReadAheadBytes = Math.Max(first.Limits.ReadAheadBytes, ReadAheadBytes) };
     }
@@ -43,6 +44,9 @@ public sealed class TwoStores : IStore, ILogSignal
 
     /// <inheritdoc/>
     public IBlobStore PayloadBlobs { get; }
+
+    /// <inheritdoc/>
+    public IBlobStore BypassBlobs { get; }
 
     /// <inheritdoc/>
     public IEnumerable<BucketPolicies> Buckets => First.Buckets.Concat(Data.Buckets);

@@ -33,7 +33,14 @@ let createTopics (cluster: Cluster) (client: Process) =
             else
                 number + 1
 
-        let configs = Controls.configsStored settings.Control settings.Configs[number]
+        let asked = Controls.configsStored settings.Control settings.Configs[number]
+
+        let configs =
+            if settings.Has Feature.DataStore && number % 2 = 0 then
+                asked.Add(TopicConfig.BypassLogStore, "true")
+            else
+                asked
+
         Topics.describe (Topics.name number) (Topics.partition number).TopicId count configs
 
     submit cluster client (CreateTopics(Array.init settings.Partitions topic, false))
