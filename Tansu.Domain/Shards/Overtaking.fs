@@ -3,7 +3,7 @@ namespace Tansu.Domain.Writers
 
 open Tansu.Domain
 
-/// Something whose commands must be decided in the order of their submission.
+/// A producer, group or topic whose commands must be decided in the order of their submission.
 [<RequireQualifiedAccess; NoComparison>]
 type Subject =
     | OfProducer of producerId: int64
