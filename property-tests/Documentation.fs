@@ -178,7 +178,12 @@ let private topicSettings () =
     let parts = read("docs/reference/topic-settings.md").Split "validated and stored:"
     Expect.equal (captures @"(?m)^\| ([a-z]\S+) \| (\S+) [^|]*\| (\S+)" parts[0]) rows "settings with an effect"
     Expect.equal (captures @"([\w.]*\w)" parts[1]) (ignored |> List.map _.Name) "settings without effect"
-    let guides = read "docs/guides/schemas.md" + read "docs/guides/tables.md"
+
+    let guides =
+        [ "schemas"; "tables"; "tiered-storage" ]
+        |> List.map (fun guide -> read $"docs/guides/{guide}.md")
+        |> String.concat "\n"
+
     let defaults = captures @"(?m)^\| (\S+) \| ([^|]+) \|" guides
 
     for setting in own do
