@@ -346,7 +346,7 @@ type Broker(number: int, world: World) =
 
                 try
                     return! work this
-                with :? ObjectDisposedException when isStopping ->
+                with failure when isStopping && (failure.GetBaseException() :? ObjectDisposedException) ->
                     // A shutdown closes the store, and the client sees a broken connection.
                     return raise (TimeoutException())
             }

@@ -20,6 +20,24 @@ open Tansu.Broker.Requests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
 
+/// Lets the clock creep until work ends. A broker that loses a race for the catalog backs off on that clock.
+let private settled (time: ManualTime) (work: Tasks.Task<'Result>) =
+    task {
+        while not work.IsCompleted do
+            let! _ = Tasks.Task.WhenAny(work, Tasks.Task.Delay 10)
+
+            if not work.IsCompleted then
+                time.Advance(TimeSpan.FromMilliseconds 1.0)
+
+        return! work
+    }
+
+let private leave (time: ManualTime) (desk: Desk) =
+    settled time (task { do! desk.Broker.Cluster.LeaveAsync(TimeSpan.FromSeconds 10.0) })
+
+let private catchUp (time: ManualTime) (desk: Desk) =
+    settled time (task { return! desk.Broker.Topics.CatchUpCatalogAsync() })
+
 /// Opens a broker whose first listener is advertised as `inside` with this port.
 let private join (space: MemorySpace) (time: ManualTime) port (further: (string * int) list) =
     let options =
@@ -31,6 +49,7 @@ let private join (space: MemorySpace) (time: ManualTime) port (further: (string 
         )
 
     Desk.Open(time = time, store = new MemoryStore(space, StoreOptions.Default), options = options)
+    |> settled time
 
 /// Ends a broker as a kill does.
 let private kill (desk: Desk) =
@@ -82,8 +101,8 @@ let private sharedAddress =
                     Expect.equal response.ErrorCode expected $"a client that expects node {nodeId}"
 
             time.Advance(TimeSpan.FromSeconds 1.0)
-            do! one.Broker.Cluster.LeaveAsync(TimeSpan.FromSeconds 10.0)
-            let! _ = other.Broker.Topics.CatchUpCatalogAsync()
+            do! leave time one
+            let! _ = catchUp time other
             let! alone = other.Ask<_, MetadataResponse>(MetadataRequest(Topics = topics), 12)
             Expect.equal [ for node in other.Broker.Cluster.Nodes.All -> node.Id ] [ 2 ] "one node is left"
             Expect.equal [ for broker in alone.Brokers -> broker.NodeId ] [ 1 ] "the address keeps its id"
@@ -97,12 +116,12 @@ let private inheritedAddress =
             let space, time = MemorySpace(), ManualTime()
             let! witness = join space time 9001 [ "outside", 19001 ]
             let! former = join space time 9002 [ "outside", 19002 ]
-            do! former.Broker.Cluster.LeaveAsync(TimeSpan.FromSeconds 10.0)
-            let! _ = witness.Broker.Topics.CatchUpCatalogAsync()
+            do! leave time former
+            let! _ = catchUp time witness
             Expect.equal witness.Broker.Cluster.Nodes.All.Count 1 "the witness has seen it leave"
             time.Advance(TimeSpan.FromSeconds 2.0)
             let! successor = join space time 9003 [ "outside", 19002 ]
-            let! _ = witness.Broker.Topics.CatchUpCatalogAsync()
+            let! _ = catchUp time witness
 
             for desk in [ witness; successor ] do
                 let nodes = desk.Broker.Cluster.NodesBehind "outside"
