@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Engine.Compaction;
@@ -108,36 +109,52 @@ internal sealed record MemoryPlan
         var scale = (int)Math.Clamp(Math.Min(heapBytes / HeapBytesPerScale, cores / CoresPerScale), 1, MaxScale);
         var kind = StoreKinds.Of(options.Get(BrokerFlags.StorageEngine));
 
-        // Records in flight share the half that a store in memory leaves. Clients then wait, but nothing fails.
-        var transitBytes = kind == StoreKind.Memory ? heapBytes / 2 : heapBytes;
         var connectionBytes = ConnectionBytes + (options.HasCertificate ? TlsConnectionBytes : 0);
 
         // The broker that follows has each state twice: as its store has it, and as the standby has it.
         var copies = options.Has(BrokerFlags.StandbyStore) ? 2 : 1;
 
-        // Consumers must find the last two commits in the cache.
-        var isObjectStore = kind.IsObjectStore();
-        var cacheBytes = Math.Min(64 * MiB * scale, transitBytes / (isObjectStore ? 8 : 20));
-
         // A distant bucket needs large entries beside the objects in flight. A switchover swaps the two stores.
+        var isObjectStore = kind.IsObjectStore();
         var hasBucket = isObjectStore || StoreKinds.Of(options.Get(BrokerFlags.StandbyStore)).IsObjectStore();
         var standbyBytes = !hasBucket || heapBytes < 128 * MiB ? heapBytes / 16
             : heapBytes < 768 * MiB ? (heapBytes / 16) + (24 * MiB)
             : 128 * MiB;
+        standbyBytes = Math.Min(128 * MiB, standbyBytes) * (copies - 1);
+        var stateBytes = heapBytes / 8 * 3 / copies;
+        var lakeBytes = Math.Min(Math.Clamp(heapBytes / 8, 64 * MiB, 128 * MiB * scale), heapBytes / 4);
+        var smallRequestBytes = Math.Min(128 * MiB, heapBytes / 16);
+        var beginningBytes = Math.Min(32 * MiB, heapBytes / 32);
+
+        // A store in memory is often full. Beside it, the state has only its spare share to itself.
+        var storeBytes = kind == StoreKind.Memory ? heapBytes / 2 : 0;
+        var fixedBytes = storeBytes
+            + (storeBytes > 0 ? MemoryStore.SpareStateBytesOf(storeBytes) : stateBytes * copies)
+            + standbyBytes
+            + (options.Has(BrokerFlags.LakeUrl) ? lakeBytes : 0)
+            + smallRequestBytes
+            + beginningBytes;
+
+        // Records in transit get what the others leave. Clients then wait, but nothing is rejected.
+        var cacheDivisor = isObjectStore ? 8 : 20;
+        var transitShare = (1.0 / cacheDivisor) + (1.0 / 8 / copies) + (1.0 / 4) + (1.0 / 8);
+        var transitBytes = Math.Min(
+            heapBytes - storeBytes, (long)((heapBytes + CertainReserveBytes(heapBytes) - fixedBytes) / transitShare));
+        var cacheBytes = Math.Min(64 * MiB * scale, transitBytes / cacheDivisor);
         return new MemoryPlan
         {
-            StateBytes = heapBytes / 8 * 3 / copies,
+            StateBytes = stateBytes,
             EntryBatches = (int)Math.Min(65_536, heapBytes / 32 / 1024),
             CacheBytes = options.Get(BrokerFlags.CacheBytes) ?? cacheBytes,
             ReadAheadBytes = Math.Min(256 * MiB, transitBytes / 8 / copies),
-            StandbyBytes = Math.Min(128 * MiB, standbyBytes) * (copies - 1),
+            StandbyBytes = standbyBytes,
             CompactionBytes = options.Get(BrokerFlags.CompactionMemory)
-                ?? Math.Min(UsualCompactionBytes, transitBytes / 8),
+                ?? Math.Min(UsualCompactionBytes, (heapBytes - storeBytes) / 8),
             MergeJobs = CompactorOptions.UsualMergeJobs * scale,
             MemoryStoreBytes = heapBytes / 2,
-            LakeBytes = Math.Min(Math.Clamp(heapBytes / 8, 64 * MiB, 128 * MiB * scale), heapBytes / 4),
-            SmallRequestBytes = Math.Min(128 * MiB, heapBytes / 16),
-            BeginningBytes = Math.Min(32 * MiB, heapBytes / 32),
+            LakeBytes = lakeBytes,
+            SmallRequestBytes = smallRequestBytes,
+            BeginningBytes = beginningBytes,
             LargeRequestBytes = Math.Min(512 * MiB, transitBytes / 4),
             MaxRequestBytes = options.Get(BrokerFlags.MaxRequestBytes)
                 ?? (int)Math.Min(UsualRequestBytes, heapBytes / 4),
@@ -147,9 +164,15 @@ internal sealed record MemoryPlan
             VerdictBytes = Math.Min(16 * MiB, heapBytes / 32),
             FetchSessionPartitions = Math.Min(1_000_000, heapBytes / 64 / SessionPartitionBytes),
             EntryBytes = (int)Math.Min(8 * MiB, heapBytes / 64),
+
+            // Consumers must find the last two commits in the cache.
             PutBytes = (int)Math.Min(8 * MiB, cacheBytes / 2),
             MaxConnections = options.Get(BrokerFlags.MaxConnections)
                 ?? (int)Math.Min(UsualConnections, heapBytes / 4 / connectionBytes),
         };
     }
+
+    /// <summary>The memory above the heap that the garbage collector may use. A large container leaves none.</summary>
+    private static long CertainReserveBytes(long heapBytes) =>
+        heapBytes <= 256 * MiB ? Math.Min(32 * MiB, heapBytes / 4) : 0;
 }

@@ -34,9 +34,8 @@ internal static class MemoryLimit
         var available = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
         var processBytes = limitBytes > 0 ? limitBytes : Found(available);
         var heapBytes = Math.Min(HeapBytes(processBytes, compactionBytes), available);
-        var reserveBytes = Math.Min(MostReserveBytes, processBytes / 8);
         // The documentation of .NET names this way to change the limit. It also works in a native program.
-        AppContext.SetData("GCHeapHardLimit", (ulong)Math.Min(heapBytes + reserveBytes, available));
+        AppContext.SetData("GCHeapHardLimit", (ulong)HardLimitBytes(processBytes, heapBytes, available));
         GC.RefreshMemoryLimit();
         return heapBytes;
     }
@@ -48,6 +47,10 @@ internal static class MemoryLimit
     internal static long HeapBytes(long limitBytes, long compactionBytes) =>
         limitBytes - Math.Min(
             limitBytes / 2, MostOutsideHeapBytes + Math.Max(0, compactionBytes - MemoryPlan.UsualCompactionBytes));
+
+    /// <summary>The size at which the heap runs out of memory, with the collector's reserve.</summary>
+    internal static long HardLimitBytes(long processBytes, long heapBytes, long availableBytes) =>
+        Math.Min(heapBytes + Math.Min(MostReserveBytes, processBytes / 8), availableBytes);
 
     /// <summary>The lower of the flag and the available memory. Call it before <see cref="Apply"/>.</summary>
     public static long OfProcess(long? flagBytes) =>

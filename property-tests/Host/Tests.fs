@@ -8,6 +8,7 @@ let tests =
         OptionTests.tests
         ListenerTests.tests
         StartHeapTests.tests
+        BudgetTests.tests
         ReceiverTests.all
         ConnectionTests.tests
         LimitTests.tests

@@ -32,6 +32,9 @@ public sealed class MemoryStore : IStore
     /// <summary>The free space; null without <see cref="StoreOptions.MemoryCapacityBytes"/>.</summary>
     public DiskRoom? Room { get; }
 
+    /// <summary>The memory that the state may use beside a full store, so that the cluster keeps working.</summary>
+    public static long SpareStateBytesOf(long capacityBytes) => capacityBytes / 4;
+
     /// <inheritdoc/>
     public string Description => "memory (not persistent)";
 

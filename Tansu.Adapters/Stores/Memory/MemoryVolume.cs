@@ -6,16 +6,13 @@ namespace Tansu.Adapters.Stores;
 /// </summary>
 internal sealed class MemoryVolume(MemorySpace space, long capacityBytes) : IVolume
 {
-    /// <summary>The state may take this part of the capacity in addition, so that a full store keeps working.</summary>
-    private const int SpareStateDivisor = 4;
-
     /// <summary>Returns the memory that the state uses.</summary>
     public Func<long> StateBytes { get; set; } = static () => 0;
 
     /// <summary>The most memory that the state may use beside the store's present content.</summary>
     public long RoomForState => SpareStateBytes + Math.Max(0, capacityBytes - space.Usage.Bytes);
 
-    private long SpareStateBytes => capacityBytes / SpareStateDivisor;
+    private long SpareStateBytes => MemoryStore.SpareStateBytesOf(capacityBytes);
 
     public string Name => "memory://";
 

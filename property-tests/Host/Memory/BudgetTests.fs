@@ -1,0 +1,84 @@
+/// The budgets that a load of records fills together must fit the heap. See docs/internals/memory.md.
+module Tansu.PropertyTests.Host.BudgetTests
+
+open System
+open Expecto
+open Tansu.Broker.Memory
+open Tansu.CommandLine
+open Tansu.Host.Memory
+
+let private mebi = 1024L * 1024L
+
+let private optionsOf (arguments: string list) =
+    match CommandLine.Parse(Array.ofList arguments, "1.2.3", Func<string, string>(fun _ -> null), null) with
+    | RunBroker(options, _) -> options
+    | other -> failtest $"{arguments} starts no broker: {other}"
+
+/// Every size up to 4 GiB, and some larger ones.
+let private containers =
+    [ 192L .. 4096L ] @ [ 8192L; 65_536L; 1_048_576L ] |> List.map ((*) mebi)
+
+let private fits (store: string) (standby: string option) (hasTables: bool) =
+    let arguments = [
+        $"--storage-engine={store}"
+        for url in Option.toList standby do
+            $"--standby-store={url}"
+        if hasTables then
+            "--lake-url=file:///tables"
+    ]
+
+    testCase $"""fit the heap with {String.Join(' ', arguments).Replace('.', ' ')}"""
+    <| fun () ->
+        let options = optionsOf arguments
+
+        for containerBytes in containers do
+            // .NET gives the heap at most three quarters of a container.
+            let availableBytes = containerBytes / 4L * 3L
+            let heapBytes = min (MemoryLimit.HeapBytes(containerBytes, -1L)) availableBytes
+            let limitBytes = MemoryLimit.HardLimitBytes(containerBytes, heapBytes, availableBytes)
+
+            for cores in [ 1; 64 ] do
+                let plan = MemoryPlan.For(options, heapBytes, cores)
+
+                let budgets = [
+                    if store = "memory://" then
+                        plan.MemoryStoreBytes
+                        Tansu.Adapters.Stores.MemoryStore.SpareStateBytesOf plan.MemoryStoreBytes
+                    else
+                        plan.StateBytes
+                    if standby.IsSome then
+                        plan.StateBytes
+                    if hasTables then
+                        plan.LakeBytes
+                    plan.StandbyBytes
+                    plan.CacheBytes
+                    plan.ReadAheadBytes
+                    plan.SmallRequestBytes
+                    plan.BeginningBytes
+                    plan.LargeRequestBytes
+                    plan.FetchBytes
+                ]
+
+                let size = $"{containerBytes / mebi} MiB and {cores} cores"
+                Expect.isLessThanOrEqual (List.sum budgets) limitBytes $"the budgets of {size}"
+                Expect.isGreaterThanOrEqual plan.LargeRequestBytes (min (heapBytes / 20L) (512L * mebi)) size
+
+let tests =
+    testList "memory budgets" [
+        for hasTables in [ false; true ] do
+            fits "memory://" None hasTables
+
+            for store in [ "file:///store"; "postgres://host/store"; "s3://bucket/store"; "azure://account/store" ] do
+                for standby in [ None; Some "file:///standby"; Some "s3://bucket/standby" ] do
+                    fits store standby hasTables
+
+        testCase "that reject do not shrink for tables or a store in memory"
+        <| fun () ->
+            let rejecting (arguments: string list) =
+                let plan = MemoryPlan.For(optionsOf arguments, 128L * mebi)
+                [ plan.StateBytes; int64 plan.MaxRequestBytes; plan.MessageBytes; plan.WorkBytes ]
+
+            for store in [ "memory://"; "s3://bucket/store" ] do
+                let found = rejecting [ $"--storage-engine={store}"; "--lake-url=file:///tables" ]
+                Expect.equal found (List.map ((*) mebi) [ 48L; 32L; 32L; 32L ]) store
+    ]
