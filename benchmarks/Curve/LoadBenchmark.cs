@@ -13,7 +13,7 @@ internal static class LoadBenchmark
     private const string OnPostgres = "PostgreSQL with S3";
 
     private static readonly string[] Stores = ["s3", "postgres"];
-    private static readonly string[] Settings = ["against", "brokers", "chart", "idempotent", "loads"];
+    private static readonly string[] Settings = ["against", "brokers", "bypass", "chart", "idempotent", "loads"];
 
     /// <summary>Takes the seconds of the whole run, the stores, and the <see cref="Settings"/>.</summary>
     public static async Task<int> RunAsync(string[] arguments)
@@ -27,13 +27,18 @@ internal static class LoadBenchmark
         {
             Console.Error.WriteLine(
                 "usage: load [seconds] [s3] [postgres] [loads=A,B,…] [brokers=N] [idempotent=1] [against=PATH] "
-                + "[chart=FILE]");
+                + "[bypass=1] [chart=FILE]");
             return 2;
         }
 
         var stores = arguments.Any(Stores.Contains) ? arguments : Stores;
         var loads = (Setting("loads") ?? "0.1,1,5,20,50,100").Split(',').Select(Number).Order().ToArray();
         var plan = new FleetPlan((int)Number(Setting("brokers") ?? "1")) { Racks = ["a"] };
+        if (Setting("bypass") == "1")
+        {
+            plan = plan with { TopicConfigs = new() { ["tansu.bypass.log.store"] = "true" } };
+        }
+
         var isIdempotent = Setting("idempotent") == "1";
         var lines = await LinesAsync(plan, stores, Setting("against"));
         using var postgres = stores.Contains("postgres") ? PostgresServer.Start() : null;
@@ -87,7 +92,8 @@ internal static class LoadBenchmark
 
             if (earlier is not null)
             {
-                lines.Add(new(store, release ?? earlier, ofStore with { Program = earlier }) { IsEarlier = true });
+                var ofEarlier = ofStore with { Program = earlier, TopicConfigs = [] };
+                lines.Add(new(store, release ?? earlier, ofEarlier) { IsEarlier = true });
             }
         }
 

@@ -16,6 +16,9 @@ internal sealed record FleetPlan(int Brokers)
     /// <summary>Whether the <see cref="TimedS3"/> is the data store of <see cref="Store"/>.</summary>
     public bool HasDataStore { get; init; }
 
+    /// <summary>The configuration of the topic.</summary>
+    public Dictionary<string, string> TopicConfigs { get; init; } = [];
+
     /// <summary>Whether the <see cref="TimedS3"/> keeps large objects in files, to save memory.</summary>
     public bool KeepsFiles { get; init; }
 
@@ -101,8 +104,14 @@ internal sealed class Fleet : IDisposable
             await fleet.JoinAsync();
             using (var admin = AdminOf(fleet.Brokers[0].Address))
             {
-                await admin.CreateTopicsAsync(
-                    [new TopicSpecification { Name = RecordFrames.TopicName, NumPartitions = plan.Partitions, ReplicationFactor = 1 }]);
+                var topic = new TopicSpecification
+                {
+                    Name = RecordFrames.TopicName,
+                    NumPartitions = plan.Partitions,
+                    ReplicationFactor = 1,
+                    Configs = plan.TopicConfigs,
+                };
+                await admin.CreateTopicsAsync([topic]);
             }
 
             await Task.WhenAll(Enumerable.Range(1, plan.Brokers - 1).Select(_ => fleet.JoinAsync()));

@@ -89,15 +89,16 @@ internal static class ReadmeBenchmark
         ];
         KafkaBenchmark.Sync();
         Place("Performance and cost");
-        Console.WriteLine("| Store | Produce latency |\n|---|---|");
+        Console.WriteLine("| Store | Produce p50, p99 |\n|---|---|");
         foreach (var (name, flags) in stores)
         {
             using var broker = await OtherProcess.BrokerAsync(flags[0], flags[1..]);
             var (topic, times) = (ComparedTopic.Create(broker, "one", partitions: 1), new List<double>());
             using var client = new OneAtATime(broker.Port, RecordFrames.NamedFrame(topic.Name, [0], 1024, 1024));
             client.Run(duration / stores.Length, times);
+            times.Sort();
             Console.WriteLine(topic.EndOffsets()[0] == times.Count
-                ? $"| {name} | about {Rounded(Medians.Of(times))} ms |"
+                ? $"| {name} | {Rounded(Medians.Of(times))}, {Rounded(Medians.At(times, 0.99))} ms |"
                 : throw new InvalidOperationException("the broker does not have the records that were sent"));
         }
 
