@@ -30,7 +30,7 @@ internal sealed class TailWatch(ClientAdvice advice, TimeProvider clock)
     private bool _isAdviceDue;
 
     /// <summary>Notes a produce request that has gone through the log store, with its first topic.</summary>
-    public void Note(RequestContext context, string topic, TimeSpan latency)
+    public void Note(RequestContext context, string topic, int requestBytes, TimeSpan latency)
     {
         lock (_lock)
         {
@@ -38,7 +38,7 @@ internal sealed class TailWatch(ClientAdvice advice, TimeProvider clock)
             _slowRequests += latency > SlowTime ? 1 : 0;
             if (_bytes.Count < MaxTopics || _bytes.ContainsKey(topic))
             {
-                _bytes[topic] = _bytes.GetValueOrDefault(topic) + context.Length;
+                _bytes[topic] = _bytes.GetValueOrDefault(topic) + requestBytes;
             }
 
             if (clock.GetElapsedTime(_periodAt) is var elapsed && elapsed >= Period)

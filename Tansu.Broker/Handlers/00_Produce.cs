@@ -225,7 +225,7 @@ internal sealed class ProduceHandler(
     {
         var (isKnown, breaksRhythm) = (false, false);
         var loggedTopic = recordAccess.DataStore is null ? null : plan.LoggedTopic;
-        var begun = recordAccess.TimeProvider.GetTimestamp();
+        var begun = loggedTopic is null ? 0 : recordAccess.TimeProvider.GetTimestamp();
         var number = plan.Watch?.Enter(context) ?? 0;
         try
         {
@@ -245,7 +245,7 @@ internal sealed class ProduceHandler(
 
         if (loggedTopic is not null)
         {
-            tail.Note(context, loggedTopic, recordAccess.TimeProvider.GetElapsedTime(begun));
+            tail.Note(context, loggedTopic, context.Length, recordAccess.TimeProvider.GetElapsedTime(begun));
         }
 
         if (breaksRhythm)

@@ -37,7 +37,7 @@ internal sealed class DumpWork
         // The budget for responses is half of the limit, so at most two pages are made at a time.
         var limitBytes = access.Messages.LimitBytes;
         var state = cluster.StateBudget.Size;
-        var snapshotBytes = dump.Snapshots ? SnapshotFactor * (state.IndexBytes + state.LastingBytes) : 0;
+        var snapshotBytes = dump.Snapshots ? SnapshotFactor * state.TotalBytes : 0;
         if (snapshotBytes > limitBytes)
         {
             throw OperationRefusal.Of(

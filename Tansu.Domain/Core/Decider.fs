@@ -42,6 +42,9 @@ type StateSize = {
     LastingBytes: int64
 } with
 
+    /// The bytes of both parts.
+    member this.TotalBytes = this.IndexBytes + this.LastingBytes
+
     /// No memory.
     static member Zero = { IndexBytes = 0L; LastingBytes = 0L }
 

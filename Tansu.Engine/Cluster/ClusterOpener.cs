@@ -68,7 +68,7 @@ internal static class ClusterOpener
         var budget = new StateBudget(options.StateBytes, options.TimeProvider, options.OnNotice);
         if (options.Disk?.InMemory is { } volume)
         {
-            volume.StateBytes = () => budget.Size.IndexBytes + budget.Size.LastingBytes;
+            volume.StateBytes = () => budget.Size.TotalBytes;
             budget.RoomBesideStore = () => volume.RoomForState;
         }
 

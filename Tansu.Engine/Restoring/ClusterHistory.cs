@@ -342,8 +342,8 @@ public sealed class ClusterHistory
         }
 
         var budget = _options.StateBudget;
-        var needed = budget.Size + _shards.All.Select(static shard => shard.Replica.Current.Size).MaxBy(BytesOf);
-        if (BytesOf(needed) > budget.CapacityBytes)
+        var neededBytes = budget.Size.TotalBytes + _shards.All.Max(static one => one.Replica.Current.Size.TotalBytes);
+        if (neededBytes > budget.CapacityBytes)
         {
             throw new RestoreException(
                 "this broker does not have enough memory to load the recovery point. Use a broker with a higher "
@@ -361,8 +361,6 @@ public sealed class ClusterHistory
         {
             Interlocked.Decrement(ref _readers);
         }
-
-        static long BytesOf(StateSize size) => size.IndexBytes + size.LastingBytes;
     }
 
     private async Task<long> FindOldestMsAsync(CancellationToken cancellationToken)

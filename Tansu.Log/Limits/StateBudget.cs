@@ -145,7 +145,7 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     /// </summary>
     private double IndexShare(StateSize size) => (double)size.IndexBytes / Math.Max(capacityBytes - size.LastingBytes, capacityBytes / 4);
 
-    private bool FitsBesideStore(StateSize size) => size.IndexBytes + size.LastingBytes <= RoomBesideStore();
+    private bool FitsBesideStore(StateSize size) => size.TotalBytes <= RoomBesideStore();
 
     private long MostLastingBytes(Precedence precedence) => capacityBytes / 8 * (int)precedence;
 

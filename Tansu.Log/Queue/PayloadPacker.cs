@@ -138,7 +138,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
             "the loose and gathered bytes are those of the waiting commands without a data object");
         Invariant.Require(_packed.Count <= waiting.Count, "each packed data object has a waiting command");
         var started = _packed.Count;
-        PackGathered();
+        PackGatheredIfDue();
 
         // All payloads go into data objects if the entry cannot hold them: one request to the store for each, and one
         // for the entry.
@@ -178,7 +178,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     public Allowance PackForWriter(long room)
     {
         (_awaited, CommittingSince) = (0, null);
-        PackGathered();
+        PackGatheredIfDue();
         var packed = _packed.Where(static one => !one.BypassesLogStore);
         if (_looseBytes + packed.Sum(static one => (long)one.Length) <= Math.Max(0, room))
         {
@@ -247,7 +247,6 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     {
         if (_gatheredBytes >= Math.Min(GatheredObjectBytes, options.InlinePayloadBytes))
         {
-            _gathering = Task.CompletedTask;
             PackGathered();
         }
         else if (_gathering is null)
@@ -258,14 +257,19 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         }
     }
 
-    private void PackGathered()
+    private void PackGatheredIfDue()
     {
         if (_gathering is { IsCompleted: true })
         {
-            _gathering = null;
-            _gatheredAt = options.TimeProvider.GetTimestamp();
-            Pack(static pending => pending.IsGathered, 2L * GatheredObjectBytes, mayLeaveRest: false);
+            PackGathered();
         }
+    }
+
+    private void PackGathered()
+    {
+        _gathering = null;
+        _gatheredAt = options.TimeProvider.GetTimestamp();
+        Pack(static pending => pending.IsGathered, 2L * GatheredObjectBytes, mayLeaveRest: false);
     }
 
     /// <summary>

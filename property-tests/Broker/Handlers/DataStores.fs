@@ -162,6 +162,28 @@ let private large =
                 Expect.equal (snd (Seq.head (recordsOf fetched))).Length bytes "the record"
         })
 
+let private bypassing =
+    testCaseTask "a topic bypasses the log store while it has the setting, unless the data store is away" (fun () ->
+        task {
+            let first, data = Place(), Place()
+            use! desk = start first (Some data)
+            let! _ = desk.Create("t", 1, [ TopicConfig.BypassLogStore, "true" ])
+            let! _ = desk.Create("fast", 1, [])
+            let now = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()
+            let! _ = desk.Produce("fast", [ 0, batchAt CompressionCodec.None now 1 10 ])
+
+            for isAway, bytes, expected in [ false, 10, (0, 1); false, 20, (0, 2); true, 30, (1, 2) ] do
+                data.IsAway <- isAway
+                do! write desk [ bytes ]
+                let! inFirst = first.Names
+                let! inData = data.Names
+                Expect.equal (inFirst.Length, inData.Length) expected $"objects after {bytes} bytes"
+
+            data.IsAway <- false
+            use! other = start first (Some data)
+            do! expectRecords other 0L [ 10; 20; 30 ]
+        })
+
 let private silent =
     testCaseTask
         "producers wait only once for a data store that does not answer, and it is tried again later"
@@ -329,4 +351,4 @@ let private listing =
         })
 
 let tests =
-    testList "data stores" [ emptying; large; silent; away; remembered; refusals; gaining; listing ]
+    testList "data stores" [ emptying; large; bypassing; silent; away; remembered; refusals; gaining; listing ]

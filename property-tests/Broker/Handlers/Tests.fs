@@ -46,6 +46,7 @@ let tests =
         SeveralNodes.tests
         Zones.tests
         Aliasing.tests
+        Tails.tests
         FullWindows.tests
         SeveralListeners.tests
         TwoRegions.tests

@@ -188,7 +188,7 @@ let private twoStores (scene: Scene) =
     let broker =
         scene.Start $"{stores} --standby-store s3://test/b --compaction-interval 300"
 
-    let batches = [ for letter in "abc" -> List.replicate 12 (String(letter, 500_000)) ]
+    let batches = [ for letter in "abcd" -> List.replicate 12 (String(letter, 500_000)) ]
 
     let expectAll count (broker: FlaggedBroker) =
         Expect.isTrue (valuesAt broker = List.concat (List.take count batches)) $"the records of {count} rounds"
@@ -199,15 +199,17 @@ let private twoStores (scene: Scene) =
         scene.Mock.Requests
         |> List.exists (fun one -> one.key.StartsWith "data/" && one.body.Length > 400_000))
 
+    ask broker "config set --topic t tansu.bypass.log.store=true" |> ignore
+    send broker batches[1]
     switchTo "s3://test/b" broker
     scene.Away [ "data", 0 ]
-    send broker batches[1]
-    expectAll 2 broker
+    send broker batches[2]
+    expectAll 3 broker
     scene.Away []
     switchTo "postgres" broker
-    send broker batches[2]
+    send broker batches[3]
     broker.Process.Kill()
-    expectAll 3 (scene.Start $"{stores} --listener-url tcp://{broker.Process.Bootstrap}")
+    expectAll 4 (scene.Start $"{stores} --listener-url tcp://{broker.Process.Bootstrap}")
 
 let private billed (scene: Scene) =
     let broker =

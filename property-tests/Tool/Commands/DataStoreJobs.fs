@@ -16,6 +16,8 @@ let private loopback = [
     "METRICS_LISTENER_URL", "tcp://127.0.0.1:0"
 ]
 
+let private bypass = "tansu.bypass.log.store=true"
+
 let private expectRun (scratch: Scratch) environment (line: string) (exitCode: int) (text: string) =
     task {
         let! finished = run scratch.Path environment (words line)
@@ -77,6 +79,46 @@ let private onS3 =
                     "specify it with --data-store"
         })
 
+let private bypassing =
+    testCaseTask "check, restore and erase cover records that have bypassed the log store" (fun () ->
+        task {
+            use scratch = new Scratch()
+
+            let environment = [
+                yield! loopback
+                "STORAGE_ENGINE", scratch.Store
+                "DATA_STORE", "file://./data"
+            ]
+
+            let filesWith (text: string) =
+                Directory.GetFiles(Path.Combine(scratch.Path, "data"), "*", SearchOption.AllDirectories)
+                |> Array.filter (fun path -> File.ReadAllText(path, Encoding.Latin1).Contains text)
+
+            use broker = RealBroker.Start(scratch.Path, [], environment)
+
+            for topic in [ "gone"; "kept" ] do
+                let! _ = Running.succeed broker.Bootstrap (words $"topic create {topic} --config {bypass}")
+                do! produce broker topic
+
+            let object = Array.exactlyOne (filesWith "record-of-kept")
+            do! expectRun scratch environment "check" 0 "nothing is corrupt"
+            do! expectRun scratch environment "restore store copy --data-store data --yes" 0 "nothing is corrupt"
+            File.Move(object, $"{scratch.Path}/aside")
+            do! expectRun scratch environment "check" 1 "kept"
+            File.Move($"{scratch.Path}/aside", object)
+
+            Expect.isNonEmpty (filesWith "record-of-gone") "before the erasure"
+            let! _ = Running.succeed broker.Bootstrap (words "topic delete gone")
+            let! _ = Running.succeed broker.Bootstrap [ "erase" ]
+            Expect.isEmpty (filesWith "record-of-gone") "after the erasure"
+
+            use copy =
+                RealBroker.Start(scratch.Path, [], ("STORAGE_ENGINE", "file://./copy") :: loopback)
+
+            let record = Seq.exactlyOne (Clients.readAll copy.Bootstrap "gone" 0)
+            Expect.equal (Encoding.ASCII.GetString record.Message.Value) "record-of-gone" "the backup"
+        })
+
 let private restoring =
     testCaseTask "copies of both stores are a backup, and a repair replaces a lost data store" (fun () ->
         task {
@@ -130,4 +172,4 @@ let private secrets =
                     Expect.isFalse (text.Contains "SECRET") text
                 | other -> failtest $"{command} takes {url}: {other}"
 
-let tests = testList "data store" [ onS3; restoring; secrets ]
+let tests = testList "data store" [ onS3; bypassing; restoring; secrets ]

@@ -44,7 +44,7 @@ let private steady = { count = 13; batchBytes = 1500; spanMs = 99L; pauseMs = 0 
 let private full = { steady with batchBytes = 16_000 }
 
 /// Watches of one broker, with its clock and its warnings.
-type private Scene(topic: Topic, nodeCount: int) =
+type private Scene(topic: Topic, nodeCount: int, ?isStoreFast: bool) =
     let time = ManualTime()
     let nodes = nodesAt "10.0.0.5" nodeCount
     let warnings = ResizeArray<string>()
@@ -60,7 +60,7 @@ type private Scene(topic: Topic, nodeCount: int) =
     let commits = CommitWatches(advice, fun () -> true)
 
     let watches =
-        ProducerWatches(BrokerSettings(), AliasGrants time, advice, (fun _ -> nodes), (fun () -> true))
+        ProducerWatches(BrokerSettings(), AliasGrants time, advice, (fun _ -> nodes), (fun () -> isStoreFast <> Some true))
 
     let layoutFor context =
         tryUnbox<ProducerLayout>(watches.LayoutFor(context, nodes))
@@ -86,6 +86,8 @@ type private Scene(topic: Topic, nodeCount: int) =
             )
 
         RequestContext(connection, 9s, 0, defaultArg clientId "orders")
+
+    member _.Watches(context: RequestContext) = not (isNull (watches.Of context))
 
     member _.Ask(context: RequestContext, asked: Topic) =
         watches.OfMetadata(context).NoteTopics [ asked ]
@@ -218,6 +220,17 @@ let private granting = [
             let context = scene.Connect(?software = software)
             let refused = scene.Send(context, load, 1000)
             Expect.equal (refused, scene.Told context, scene.Warnings) (0, 0, []) "refusals, aliases and warnings")
+
+    deskTest "on a fast log store, only a producer that bypasses it gets aliases" (fun desk ->
+        task {
+            let! _ = desk.Create("t", 64, [])
+            let scene = Scene(desk.Broker.Topics.Find "t", 1, isStoreFast = true)
+            let usual, bypassing = scene.Connect(), scene.Connect()
+            bypassing.Connection.WaitsForDataStore <- true
+            Expect.isFalse (scene.Watches usual) "the usual producer"
+            Expect.equal (scene.Send(bypassing, wide, 8), scene.Told bypassing) (1, 9) "refusals and aliases"
+            Expect.isTrue (scene.Pauses(scene.Connect())) "a connection to an alias waits for its first batch"
+        })
 
     sceneTest "another library with rdkafka in its client id gets no aliases" (fun scene ->
         let context = scene.Connect("kgo 1.18.0", clientId = "was-rdkafka")
