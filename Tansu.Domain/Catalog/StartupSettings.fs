@@ -194,18 +194,30 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
 
     /// The ACLs that replace a withheld one on the topics that this start creates, since a topic without ACLs may be
     /// open to everyone. A prefix or wildcard is narrowed to their names, so it stays revoked on all other topics.
-    member _.NarrowToNewTopics(withheld: Acl, topics: string[], allowsEveryone: bool) : Acl[] =
-        let covers name =
-            withheld.Resource.Type = ResourceType.Topic && Acl.covers name withheld.Resource
+    /// A grant returns only if the topic would otherwise have no ACL.
+    member this.NarrowToNewTopics(withheld: Acl, file: Acl[], topics: string[], allowsEveryone: bool) : Acl[] =
+        let covers (acl: Acl) name =
+            acl.Resource.Type = ResourceType.Topic && Acl.covers name acl.Resource
 
-        // Such a grant was not deleted together with its topics, and a topic without it is closed.
-        let staysRevoked =
-            not allowsEveryone
-            && withheld.Entry.Permission = PermissionType.Allow
-            && (withheld.Resource.Name = "*" || Seq.exists covers state.TopicsByName.Keys)
+        // Such a grant was not deleted together with its topics.
+        let isRevokedWidely (acl: Acl) =
+            acl.Entry.Permission = PermissionType.Allow
+            && (acl.Resource.Name = "*" || Seq.exists (covers acl) state.TopicsByName.Keys)
+
+        let hasOtherAcl name =
+            Security.acls state.Security |> Seq.exists (fun acl -> covers acl name)
+            || file |> Array.exists (fun acl -> covers acl name && this.OfAcl(acl).Applies)
+
+        let wouldBeOpen name =
+            allowsEveryone
+            && file |> Array.forall (fun acl -> not (covers acl name) || isRevokedWidely acl)
+
+        let returnsTo name =
+            withheld.Entry.Permission <> PermissionType.Allow
+            || (not (hasOtherAcl name) && (not (isRevokedWidely withheld) || wouldBeOpen name))
 
         topics
-        |> Array.filter (fun name -> covers name && not staysRevoked)
+        |> Array.filter (fun name -> covers withheld name && returnsTo name)
         |> Array.map (fun name -> {
             withheld with
                 Resource = { withheld.Resource with Name = name; Pattern = PatternType.Literal }

@@ -46,7 +46,7 @@ internal sealed class StartupChanges(BrokerCore broker, string flag, CatalogStat
     }
 
     /// <summary>Notes an ACL like any entry, and returns the ACLs to create for it.</summary>
-    public Acl[] Note(Acl acl, string[] newTopics)
+    public Acl[] Note(Acl acl, Acl[] file, string[] newTopics)
     {
         var decision = Settings.OfAcl(acl);
         var allowsEveryone = broker.Settings.Acls.AllowsWithoutAcl == true;
@@ -54,7 +54,7 @@ internal sealed class StartupChanges(BrokerCore broker, string flag, CatalogStat
         // A first ACL would close a cluster that the operator has reopened by deleting all of them.
         var wouldClose = !allowsEveryone && broker.Authorizer is AclAuthorizer { IsOpenToAll: true };
         var narrowed = decision.StartupVerdict.IsWithhold && !wouldClose
-            ? Settings.NarrowToNewTopics(acl, newTopics, allowsEveryone)
+            ? Settings.NarrowToNewTopics(acl, file, newTopics, allowsEveryone)
             : [];
         _differences.AddRange(narrowed.Select(one =>
             $"The new topic {one.Resource.Name} gets the ACL \"{AclCommands.Describe(one)}\" from {flag}, although "

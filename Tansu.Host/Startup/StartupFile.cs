@@ -24,7 +24,7 @@ internal sealed class StartupFile(ClusterFile file)
         var topicSpecs = Array.FindAll(spec.TopicSpecs, topic =>
             changes.Note(changes.Settings.OfTopic(topic), $"topic {topic.SpecName}", Remedies.Of(topic)));
         string[] newTopics = [.. topicSpecs.Select(static topic => topic.SpecName).Union(ofKafka)];
-        var aclsByEntry = Array.ConvertAll(spec.AclSpecs, acl => changes.Note(acl, newTopics));
+        var aclsByEntry = Array.ConvertAll(spec.AclSpecs, acl => changes.Note(acl, spec.AclSpecs, newTopics));
         var missing = new ClusterSpec(
             aclSpecs: [.. aclsByEntry.SelectMany(static some => some).Distinct()],
             quotaSpecs: Array.FindAll(spec.QuotaSpecs, quota =>

@@ -173,14 +173,14 @@ let private startWithAcls isShared allowsEveryone (newTopics: string[]) state (f
             if settings.OfAcl(acl).Applies then
                 [| acl |]
             else
-                settings.NarrowToNewTopics(acl, newTopics, allowsEveryone))
+                settings.NarrowToNewTopics(acl, file, newTopics, allowsEveryone))
 
     state
     |> submit broker (Seq.collect security (Provisioning.aclCommands created))
     |> submit broker (settings.Record(broker, Array.map settings.OfAcl file, false))
 
 let private newTopics =
-    testCase "a new topic has the verdicts of its file, and its ACLs change no other topic's verdicts"
+    testCase "a new topic is no more open than its file says, and gets a revoked grant only if it has no other ACL"
     <| fun () ->
         let patterns = [
             "pay-new", PatternType.Literal
@@ -214,8 +214,10 @@ let private newTopics =
                 let isRevokedEverywhere =
                     not allowsEveryone && deleted = aclOf "*" PermissionType.Allow
 
+                let hasOtherAcl = other <> deleted && other.Resource.Name <> "pay-old"
+
                 let expected =
-                    if isRevokedEverywhere then
+                    if isRevokedEverywhere || (hasOtherAcl && deleted.Entry.Permission = PermissionType.Allow) then
                         after [||]
                     else
                         verdicts allowsEveryone file
@@ -223,12 +225,27 @@ let private newTopics =
                 Expect.equal (created "pay-new") (expected "pay-new") deleted.Resource.Name
                 Expect.equal (created "pay-old") (after [||] "pay-old") deleted.Resource.Name
 
+let private twoRevoked =
+    testCase "a revoked wildcard stays revoked on a topic that returns with its own ACL"
+    <| fun () ->
+        let own = aclOf "pay-new" PermissionType.Allow
+        let all = aclOf "*" PermissionType.Allow
+        let file = [| { all with Entry = { all.Entry with Principal = "User:otto" } }; own |]
+
+        let revoked =
+            startWithAcls true true [||] (prepared allow) file
+            |> submit operator (file |> Seq.collect (fun acl -> security (RemoveAcls(acl.Resource, [| acl.Entry |]))))
+
+        let state = startWithAcls true true [| "pay-new" |] revoked file
+        Expect.equal (verdicts true (Security.acls state.Security) "pay-new") [ true; false ] "anna and otto"
+
 let tests =
     testList "startup settings" [
         sequences 4
         Tier.all (sequences 5)
         passwords
         newTopics
+        twoRevoked
 
         testCase "an unchanged file brings no ACL back whose fingerprint is missing"
         <| fun () ->
