@@ -214,6 +214,9 @@ internal static class S3Credentials
     private static T Configure<T>(T config, Amazon.RegionEndpoint region)
         where T : ClientConfig
     {
+        // As for S3, AWS_DEFAULTS_MODE and AWS_RETRY_MODE have no effect.
+        config.DefaultConfigurationMode = DefaultConfigurationMode.Standard;
+        config.RetryMode = RequestRetryMode.Standard;
         config.RegionEndpoint = region;
         config.Timeout = AnswerTimeout;
         config.HttpClientFactory = new TokenServiceHttp();

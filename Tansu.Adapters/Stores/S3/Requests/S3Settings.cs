@@ -164,6 +164,10 @@ internal sealed record S3Settings(string Bucket, string Prefix, Uri? Endpoint, s
     {
         var config = new AmazonS3Config
         {
+            // The environment must not choose these. The driver fails on some documented defaults modes, and its
+            // adaptive retry mode throttles all requests after one SlowDown.
+            DefaultConfigurationMode = DefaultConfigurationMode.Standard,
+            RetryMode = RequestRetryMode.Standard,
             MaxErrorRetry = 0,
 
             // The driver counts these retries separately. A PUT that was carried out before its connection was lost

@@ -62,6 +62,19 @@ let private aws = [
         Expect.isNonEmpty mock.Keys "the cluster"
     }
 
+    test "the SDK's defaults and retry modes have no effect" {
+        use scratch = new Scratch()
+        use mock = new S3Mock(ordinary)
+
+        for mode in [ "legacy"; "in-region"; "cross-region" ] do
+            let variables =
+                variablesOf $"AWS_DEFAULTS_MODE={mode} AWS_RETRY_MODE=adaptive AWS_ENDPOINT_URL={mock.Endpoint 0}"
+                @ variablesOf "AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret STORAGE_ENGINE=s3://test/modes"
+
+            let finished = (run scratch.Path variables [ "verify-store"; "--rounds"; "1" ]).Result
+            Expect.equal finished.exitCode 0 $"{mode}: {finished.error}"
+    }
+
     test "a conflicting location prevents a new cluster, and does not move an existing one" {
         use mock = new S3Mock(ordinary)
 
