@@ -20,19 +20,18 @@ public static class SharedFiles
     private const int ReadOnlyFlags = 0x80000;
 
     /// <summary>Opens a file for reading, without hindering others.</summary>
+    /// <remarks>
+    /// .NET would take a shared lock on Linux. On SMB, that lock is mandatory, and fails the writes of a broker.
+    /// </remarks>
     public static SafeFileHandle OpenToRead(string path) =>
-        File.OpenHandle(path, FileMode.Open, FileAccess.Read, WithAll);
-
-    /// <summary>Does the same without .NET's advisory lock, which takes three more system calls on Linux.</summary>
-    public static SafeFileHandle OpenWithoutLock(string path) =>
         Libc.IsLinux64 && Libc.Open(path, ReadOnlyFlags) is >= 0 and var descriptor
             ? new SafeFileHandle(descriptor, ownsHandle: true)
-            : OpenToRead(path);
+            : File.OpenHandle(path, FileMode.Open, FileAccess.Read, WithAll);
 
     /// <summary>Reads a whole file, without hindering others.</summary>
     public static byte[] ReadAll(string path)
     {
-        using var file = new FileStream(path, FileMode.Open, FileAccess.Read, WithAll, bufferSize: 0);
+        using var file = new FileStream(OpenToRead(path), FileAccess.Read, bufferSize: 0);
         var bytes = new byte[file.Length];
         var count = file.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
         return count == bytes.Length ? bytes : bytes[..count];

@@ -52,7 +52,7 @@ internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobSt
         cancellationToken.ThrowIfCancellationRequested();
         try
         {
-            using var handle = SharedFiles.OpenWithoutLock(path);
+            using var handle = SharedFiles.OpenToRead(path);
 
             // Check the name after the read. A deleted file is truncated gradually, and may then read as zeros. A
             // linked log file may even have been recycled.

@@ -222,6 +222,15 @@ let tests =
                 Expect.stringContains refused.Message "No locks available" "why"
                 Expect.stringContains refused.Message "Use a local disk" "what to do"
             })
+        withDirectory "readers take no lock, which would be mandatory on SMB" (fun root ->
+            task {
+                let path = Path.Combine(Directory.CreateDirectory(root).FullName, "file")
+                File.WriteAllText(path, "text")
+                use writer = File.OpenHandle(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite)
+                use _reader = Tansu.Codec.Platform.SharedFiles.OpenToRead path
+                Tansu.Codec.Platform.DiskCalls.Lock writer
+                Expect.equal (Tansu.Codec.Platform.SharedFiles.ReadAll path) "text"B "the content of a locked file"
+            })
         yield! twice
         crowd
     ]
