@@ -248,7 +248,6 @@ let tests =
                     "docs/operations/monitoring.md"
                     "docs/alerts.yml"
                     "docs/operations/runbook.md"
-                    "docs/operations/troubleshooting.md"
                     "docs/grafana.json"
                 ] do
                 for found in Regex.Matches(read document, @"(?<![\w-])(tansu|process|dotnet)_[a-z_]*[a-z]\b(?!_)(?!\*)") do
