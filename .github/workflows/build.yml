@@ -36,8 +36,6 @@ jobs:
     runs-on: ${{ matrix.system }}
     timeout-minutes: 60
     steps:
-      # Scripts do not run with the line ends of Windows.
-      - run: git config --global core.autocrlf false
       - uses: actions/checkout@v5
         with: { fetch-depth: 0, persist-credentials: false }
       - uses: actions/setup-dotnet@v5
