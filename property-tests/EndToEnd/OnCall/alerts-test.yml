@@ -79,3 +79,43 @@ tests:
         exp_samples:
           - { labels: '{kind="damage",severity="critical"}', value: 1 }
           - { labels: '{kind="tables",severity="warning"}', value: 1 }
+  - name: all targets disappear
+    interval: 1m
+    input_series:
+      - { series: 'up{job="tansu-metrics",namespace="pending",instance="a"}', values: 1+0x10 stale }
+      - { series: 'up{job="tansu-metrics",namespace="pending",instance="b"}', values: 1+0x10 stale }
+      - { series: 'kube_deployment_spec_replicas{job="kube-state-metrics",namespace="pending",deployment="tansu"}', values: 2+0x30 }
+      - { series: 'kube_deployment_status_replicas_available{job="kube-state-metrics",namespace="pending",deployment="tansu"}', values: 2+0x10 0+0x19 }
+      - { series: 'kube_deployment_spec_replicas{job="kube-state-metrics",namespace="never-scheduled",deployment="tansu"}', values: 3+0x30 }
+      - { series: 'kube_deployment_status_replicas_available{job="kube-state-metrics",namespace="never-scheduled",deployment="tansu"}', values: 0+0x30 }
+      - { series: 'up{job="tansu-metrics",namespace="no-kube-state-metrics",instance="a"}', values: 1+0x10 stale }
+      # Another cluster's brokers must not silence the alert.
+      - { series: 'up{job="tansu-metrics",namespace="staging",instance="a"}', values: 1+0x30 }
+    promql_expr_test:
+      - expr: count by (alertname, namespace, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="TansuNoBrokers",namespace="pending",job="tansu-metrics"}', value: 1 }
+          - { labels: '{alertname="TansuNoBrokers",namespace="never-scheduled",job="tansu-metrics"}', value: 1 }
+          - { labels: '{alertname="TansuNoBrokers",namespace="no-kube-state-metrics",job="tansu-metrics"}', value: 1 }
+  - name: targets disappear on purpose
+    interval: 1m
+    input_series:
+      - { series: 'up{job="tansu-metrics",namespace="scaled-to-zero",instance="a"}', values: 1+0x10 stale }
+      - { series: 'kube_deployment_spec_replicas{job="kube-state-metrics",namespace="scaled-to-zero",deployment="tansu"}', values: 1+0x10 0+0x19 }
+      - { series: 'kube_deployment_status_replicas_available{job="kube-state-metrics",namespace="scaled-to-zero",deployment="tansu"}', values: 1+0x10 0+0x19 }
+      - { series: 'up{job="tansu-metrics",namespace="uninstalled",instance="a"}', values: 1+0x10 stale }
+      - { series: 'kube_deployment_spec_replicas{job="kube-state-metrics",namespace="uninstalled",deployment="tansu"}', values: 1+0x10 stale }
+      - { series: 'kube_deployment_status_replicas_available{job="kube-state-metrics",namespace="uninstalled",deployment="tansu"}', values: 1+0x10 stale }
+      - { series: 'up{job="tansu-metrics",namespace="replaced",instance="a"}', values: 1+0x10 stale }
+      - { series: 'up{job="tansu-metrics",namespace="replaced",instance="b"}', values: _x14 1+0x16 }
+      # A broker that is scraped under another job's name.
+      - { series: 'kube_deployment_spec_replicas{job="kube-state-metrics",namespace="annotated",deployment="tansu"}', values: 1+0x30 }
+      - { series: 'kube_deployment_status_replicas_available{job="kube-state-metrics",namespace="annotated",deployment="tansu"}', values: 1+0x30 }
+      - { series: 'kube_deployment_spec_replicas{job="kube-state-metrics",namespace="another-program",deployment="shop"}', values: 1+0x30 }
+      - { series: 'kube_deployment_status_replicas_available{job="kube-state-metrics",namespace="another-program",deployment="shop"}', values: 0+0x30 }
+      # Suspended machines on Fly, scraped by its collector or by your own Prometheus.
+      - { series: 'tansu_memory_limit_bytes{app="tansu",instance="a"}', values: 1+0x10 stale }
+      - { series: 'up{job="tansu",instance="b"}', values: 1+0x10 stale }
+    promql_expr_test:
+      - { expr: 'count_over_time(ALERTS{alertstate="firing"}[30m])', eval_time: 30m, exp_samples: [] }
