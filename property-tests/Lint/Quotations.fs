@@ -78,4 +78,22 @@ let tests =
             ]
 
             Expect.isEmpty found (String.concat "\n" found)
+
+        testCase "the code in ARCHITECTURE.md is in the sources"
+        <| fun () ->
+            let page = filesLike @"^docs/ARCHITECTURE\.md$" |> List.exactlyOne |> snd
+            let sources = filesLike @"^Tansu\.(Domain|Log)/.*\.(cs|fs)$" |> List.map snd
+
+            let lines = [
+                for block in Regex.Matches(page, "(?s)```[cf]sharp\n(.*?)```") do
+                    for line in block.Groups[1].Value.Split('\n', StringSplitOptions.TrimEntries) do
+                        if line <> "" && not (line.StartsWith "//") then
+                            line
+            ]
+
+            let isQuoted (line: string) =
+                sources |> List.exists (fun source -> source.Contains line)
+
+            Expect.isNonEmpty lines "the example"
+            Expect.equal (List.filter (isQuoted >> not) lines) [] "lines that no source has"
     ]
