@@ -37,7 +37,7 @@ internal static class WebWiring
             settings.Get(BrokerFlags.Rack),
             () => new(clock.GetTimestamp(), broker.Produced.Bytes, broker.Fetched.Bytes, metrics.RequestCount),
             clock);
-        return (new Surveyor(cluster, local, load, storage, clock), new Sampler(load, problems, traffic));
+        return (new Surveyor(cluster, local, load, storage, clock), new Sampler(load, problems, traffic, broker.Lags));
     }
 
     /// <summary>Begins to record the counters for the charts, which the console of any broker may show.</summary>
@@ -70,11 +70,19 @@ internal static class WebWiring
         };
         var clusterAccess = AccessWiring.ClusterOf(broker);
         var operations = AccessWiring.OperationsOf(broker, surveyor);
+        var delays = new GroupDelays(cluster, broker.Topics, broker.Lags, broker.Authorizer, clock);
         return new ConsoleSite(
             access,
-            new Overview(cluster, metrics, charts, surveyor, clock),
+            new Overview(cluster, metrics, charts, surveyor, delays, clock),
             new ClusterCalls(
-                cluster, broker.Topics, settings, broker.Authorizer, broker.Auditor, RegistryApiOf(broker), clock),
+                cluster,
+                broker.Topics,
+                settings,
+                broker.Authorizer,
+                broker.Auditor,
+                RegistryApiOf(broker),
+                delays,
+                clock),
             user => new(cluster, clusterAccess, operations, broker.Quotas, dispatcher, budget, user, maxBytes),
             broker.HttpMemory,
             maxBytes,

@@ -89,7 +89,10 @@ groups:
           summary: "Group {{ $labels.group }} has a lag of {{ $value }} on {{ $labels.topic }}"
           runbook_url: docs/operations/runbook.md#diagnose-consumer-lag
       - alert: TansuGroupDelayed
-        expr: max by (cluster, namespace, job, app, group, topic) (tansu_group_lag_seconds) > 300
+        # The last value bridges a restart, and the scrapes at which the broker has yet to find the unread record.
+        expr: >-
+          (max by (cluster, namespace, job, app, group, topic) (tansu_group_lag_seconds)
+          or max by (cluster, namespace, job, app, group, topic) (last_over_time(tansu_group_lag_seconds[3m]))) > 300
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -110,6 +110,9 @@ internal sealed class BrokerCore(
     /// <summary>Looks up topics.</summary>
     public TopicDirectory Topics { get; } = new(cluster, settings.CatchUpTimeout);
 
+    /// <summary>The time lags and stalls of groups.</summary>
+    public LagWatch Lags { get; } = new(cluster, log, timeProvider);
+
     /// <summary>Records administrative changes.</summary>
     public Auditor Auditor => field ??= new(cluster, settings.CatchUpTimeout, log, Refusals);
 

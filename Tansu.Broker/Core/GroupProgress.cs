@@ -2,6 +2,9 @@ using Tansu.Domain;
 
 namespace Tansu.Broker.Core;
 
+/// <summary>The offset from which a group has yet to read a partition. A share group's commit time is -1.</summary>
+internal readonly record struct GroupPosition(Topic Topic, int Partition, long Offset, long CommitTimeMs);
+
 /// <summary>Finds the offsets from which a group has yet to read.</summary>
 internal static class GroupProgress
 {
@@ -12,6 +15,23 @@ internal static class GroupProgress
         .Distinct()
         .Select(id => catalog.TopicsById.TryGetValue(id, out var topic) ? topic : null)
         .OfType<Topic>();
+
+    /// <summary>The group's positions in all topics.</summary>
+    public static IEnumerable<GroupPosition> PositionsOf(Group group, CatalogState catalog) => group.Kind.IsShare
+        ? TopicsOf(group, catalog).SelectMany(topic => PositionsIn(group, topic))
+        : from one in @group.Offsets
+          let topic = catalog.TopicsById.GetValueOrDefault(one.Key.TopicId)
+          where topic is not null && topic.Has(one.Key.Partition) && one.Value.Offset >= 0
+          select new GroupPosition(topic, one.Key.Partition, one.Value.Offset, one.Value.CommitTimeMs);
+
+    /// <summary>The group's positions in one topic.</summary>
+    public static IEnumerable<GroupPosition> PositionsIn(Group group, Topic topic) => In(group, topic)
+        .Where(one => topic.Has(one.Key.Partition))
+        .Select(one => new GroupPosition(
+            topic,
+            one.Key.Partition,
+            one.Progress.ShareStartOffset,
+            group.Offsets.TryGetValue(one.Key, out var committed) ? committed.CommitTimeMs : -1));
 
     /// <summary>
     /// The group's progress in a topic. A committed offset counts like the start offset of a share group, and a

@@ -17,6 +17,7 @@ namespace Tansu.Broker.Operations;
 /// </summary>
 /// <param name="access">The cluster.</param>
 /// <param name="topics">The topics.</param>
+/// <param name="lags">The time lags of groups.</param>
 /// <param name="jobs">The operations that outlast their requests.</param>
 /// <param name="surveyor">Asks all brokers; null for a broker that answers no surveys.</param>
 /// <param name="context">The request.</param>
@@ -24,6 +25,7 @@ namespace Tansu.Broker.Operations;
 internal sealed class OperationService(
     ClusterAccess access,
     TopicAccess topics,
+    LagWatch lags,
     OperationJobs jobs,
     ISurveyor? surveyor,
     RequestContext context,
@@ -66,7 +68,7 @@ internal sealed class OperationService(
                 new(await ReadAuditAsync(Enter(Operation.DescribeConfigs, "reading the audit trail"), audit)),
             Survey survey => new(await SurveyAsync(SurveyWork.QuestionOf(survey))),
             CloseConnection close => await CloseAsync(call, Enter(Operation.Alter, "closing a connection"), close),
-            ReadLagTimes read => new(await LagWork.ReadAsync(topics, context, read)),
+            ReadLagTimes read => new(await LagWork.ReadAsync(topics, lags, context, read)),
             ListTables => new(await ListTablesAsync()),
             PreviewTable preview => new(await PreviewWork.RunAsync(topics, context, preview)),
             DescribeStandby =>

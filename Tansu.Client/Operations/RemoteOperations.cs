@@ -59,8 +59,11 @@ internal sealed class RemoteOperations(KafkaClient client)
 
     private async Task<OperationAnswer> AskOnceAsync(OperationCall call, CancellationToken cancellationToken)
     {
-        // A job is known only to its broker, so these requests share a connection.
-        var connection = await client.AnyAsync(cancellationToken);
+        // A job is known only to its broker, so these requests share a connection. A group's coordinator always has
+        // the group's latest state, so it knows best for how long the group has made no progress.
+        var connection = call.Operation is ReadLagTimes read
+            ? await client.CoordinatorAsync(CoordinatorType.Group, read.Group, cancellationToken)
+            : await client.AnyAsync(cancellationToken);
         var resource = OperationForm.ResourceOf(call);
         var result = await DescribeAsync(connection, resource, cancellationToken);
         if (result.ErrorCode == ErrorCode.InvalidRequest && FormsOf020.ResourceOf(call) is { } older)

@@ -130,8 +130,12 @@ internal sealed record SupportReport(
 /// <summary>The times of a group in a topic, by partition; -1 where a time is not known.</summary>
 /// <param name="Topic">The topic.</param>
 /// <param name="CommitTimesMs">The moments of the last commits.</param>
-/// <param name="LagsMs">The ages of the first unread records; 0 where all are read.</param>
-internal sealed record LagTimesReport(string Topic, long[] CommitTimesMs, long[] LagsMs);
+/// <param name="LagsMs">The times for which the first unread records have waited; 0 where all are read.</param>
+internal sealed record LagTimesReport(string Topic, long[] CommitTimesMs, long[] LagsMs)
+{
+    /// <summary>The stalled partitions; null from brokers up to 0.7.0.</summary>
+    public int[]? Stalled { get; set; }
+}
 
 /// <summary>The roles and the recent load of one broker, as the console's overview shows them.</summary>
 internal sealed record LoadReport(

@@ -16,8 +16,11 @@ internal sealed record GroupOffset(TopicPartition Partition, CommittedOffset? Co
     /// <summary>The partition's first offset; null if it is unknown.</summary>
     public long? Start { get; init; }
 
-    /// <summary>The age of the first unread record; null if the broker does not tell it.</summary>
+    /// <summary>The time that the first unread record has waited; null if the broker does not tell it.</summary>
     public long? LagMs { get; init; }
+
+    /// <summary>Whether the group is stalled here; null if the broker does not tell it.</summary>
+    public bool? IsStalled { get; init; }
 
     /// <summary>The moment of the last commit; null if the broker does not tell it.</summary>
     public long? CommitTimeMs { get; init; }
@@ -42,12 +45,9 @@ internal sealed record GroupOffset(TopicPartition Partition, CommittedOffset? Co
 /// <summary>A group with everything that `tansu group describe` shows.</summary>
 internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offsets)
 {
-    /// <summary>Twice the longest usual commit interval, which is that of Kafka Streams.</summary>
-    private const long StalledAfterMs = 60_000;
-
     private readonly long _nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
     private readonly long _seenAt = Stopwatch.GetTimestamp();
-    private Dictionary<TopicPartition, long?> _earlierUnread = [];
+    private readonly HashSet<TopicPartition> _confirmed = [];
     private LagTrend? _trend;
 
     public string Id => group.GroupId;
@@ -55,14 +55,35 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
     /// <summary>The partitions in which the group makes no progress, the longest time lag first.</summary>
     public GroupOffset[] Stalled => [.. offsets.Where(IsStalled).OrderByDescending(static one => one.LagMs)];
 
+    /// <summary>
+    /// The partitions that are stalled if they have a readable record. Kafka and Tansu up to 0.7.0 do not report
+    /// stalls, so these come from two samples that are far enough apart.
+    /// </summary>
+    public GroupOffset[] Suspects { get; private set; } = [];
+
     private GroupOffset[] Offsets => offsets;
+
+    /// <summary>Notes that one of the <see cref="Suspects"/> has a readable record.</summary>
+    public void Confirm(GroupOffset suspect) => _confirmed.Add(suspect.Partition);
 
     /// <summary>Adds whether the group has gained or fallen back since an earlier look.</summary>
     public void CompareWith(DescribedGroup earlier)
     {
-        _trend = LagTrend.Between(earlier.Offsets, offsets, Stopwatch.GetElapsedTime(earlier._seenAt, _seenAt));
-        _earlierUnread = earlier.Offsets.Where(static one => one.Lag > 0)
-            .ToDictionary(static one => one.Partition, static one => one.Next);
+        var elapsed = Stopwatch.GetElapsedTime(earlier._seenAt, _seenAt);
+        _trend = LagTrend.Between(earlier.Offsets, offsets, elapsed);
+        if (group.Type != KafkaAdmin.ShareType && elapsed.TotalMilliseconds >= Domain.TimeLag.StalledAfterMs)
+        {
+            Suspects =
+            [
+                .. from then in earlier.Offsets
+                   join now in offsets on then.Partition equals now.Partition
+                   where then is { Lag: > 0, LagMs: not 0, Member: not null }
+                       && now is { IsStalled: null, Member: not null }
+                       && now.Next == then.Next
+                   orderby now.Lag descending
+                   select now with { End = then.End },
+            ];
+        }
     }
 
     /// <summary>Writes the group for people.</summary>
@@ -97,7 +118,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         if (!table.IsEmpty)
         {
             output.Line($"total lag {Text(GroupOffset.TotalLag(offsets)) ?? "-"}");
-            _trend?.WriteText(output);
+            _trend?.WriteText(output, isStalled: Stalled.Length > 0);
         }
 
         WriteWithoutCommit(output);
@@ -126,6 +147,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         });
         json.WriteNumberOrNull("totalLag", GroupOffset.TotalLag(offsets));
         json.WriteNumberOrNull("lagMs", offsets.Max(static offset => offset.LagMs));
+        json.WriteBoolean("delayed", Array.Exists(offsets, static one => one.LagMs > Domain.TimeLag.DelayedAboveMs));
         json.WriteNumberOrNull("recordsWithoutCommit", offsets.Sum(static offset => offset.RecordsWithoutCommit));
         _trend?.WriteJson(json);
 
@@ -151,11 +173,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         }
     }
 
-    // A time lag of 0 means that only transaction markers are unread. A share group passes a bad record by itself.
-    private bool IsStalled(GroupOffset one) => one is { Lag: > 0, LagMs: not 0 }
-        && group.Type != KafkaAdmin.ShareType
-        && (_earlierUnread.GetValueOrDefault(one.Partition) == one.Next
-            || (one.LagMs >= StalledAfterMs && _nowMs - one.CommitTimeMs >= StalledAfterMs));
+    private bool IsStalled(GroupOffset one) => one.IsStalled ?? _confirmed.Contains(one.Partition);
 
     private void WriteWithoutCommit(CommandOutput output)
     {

@@ -119,7 +119,11 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
             output.Notice($"sampling again in {seconds} s");
             await Task.Delay(TimeSpan.FromSeconds(seconds), cancellationToken);
             groups = await FindAsync([.. earlier.Keys], onlyMembers: false, cancellationToken);
-            groups.ForEach(group => group.CompareWith(earlier[group.Id]));
+            foreach (var group in groups)
+            {
+                group.CompareWith(earlier[group.Id]);
+                await new StalledPartitions(client, output).ConfirmAsync(group, cancellationToken);
+            }
         }
 
         await WriteAsync(groups, cancellationToken);

@@ -75,7 +75,12 @@ internal sealed class GroupLags(KafkaClient client)
                 .ToDictionary(static one => one.Topic);
             return Array.ConvertAll(offsets, one => one.Committed is not null
                 && topics.TryGetValue(one.Partition.Topic, out var times)
-                ? one with { LagMs = At(times.LagsMs, one), CommitTimeMs = At(times.CommitTimesMs, one) }
+                ? one with
+                {
+                    LagMs = At(times.LagsMs, one),
+                    CommitTimeMs = At(times.CommitTimesMs, one),
+                    IsStalled = times.Stalled?.Contains(one.Partition.Partition),
+                }
                 : one);
         }
         catch (Exception failure) when (failure is KafkaClientException or ArgumentException)

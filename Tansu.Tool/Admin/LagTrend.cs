@@ -16,8 +16,9 @@ internal sealed record LagTrend(double Written, double Read, long Lag)
         : "keeps pace";
 
     /// <summary>The trend as text output shows it. JSON output keeps the released values.</summary>
-    private string Description =>
-        Direction == "gains" ? "is catching up"
+    private string Describe(bool isStalled) =>
+        Read == 0 && Lag > 0 && !isStalled ? "has committed no new offset"
+        : Direction == "gains" ? "is catching up"
         : Direction == "falls back" ? "is falling behind"
         : Direction == "keeps pace" ? "is keeping up"
         : "is stalled";
@@ -29,15 +30,15 @@ internal sealed record LagTrend(double Written, double Read, long Lag)
             from then in earlier
             join now in later on then.Partition equals now.Partition
             where then.Lag + now.Lag + then.End + now.End is not null
-            select new { Written = now.End - then.End ?? 0, Grown = now.Lag - then.Lag ?? 0, now.Lag }).ToArray();
+            select new { Written = now.End - then.End ?? 0, Grown = now.Lag - then.Lag ?? 0, now }).ToArray();
         return changes.Length == 0 ? null : new(
             changes.Sum(static one => one.Written) / time.TotalSeconds,
             changes.Sum(static one => one.Written - one.Grown) / time.TotalSeconds,
-            changes.Sum(static one => one.Lag ?? 0));
+            changes.Where(static one => one.now.LagMs != 0).Sum(static one => one.now.Lag ?? 0));
     }
 
-    public void WriteText(CommandOutput output) => output.Line(
-        $"the group {Description}: {Written:0.#} records/s produced, {Read:0.#} records/s committed"
+    public void WriteText(CommandOutput output, bool isStalled) => output.Line(
+        $"the group {Describe(isStalled)}: {Written:0.#} records/s produced, {Read:0.#} records/s committed"
         + (Direction == "gains" && Lag > 0 ? $"; {ValueText.Age((long)(1000.0 * Lag / (Read - Written)))} to go" : ""));
 
     public void WriteJson(Utf8JsonWriter json)

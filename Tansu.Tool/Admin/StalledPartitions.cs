@@ -8,7 +8,27 @@ namespace Tansu.Tool.Admin;
 /// <summary>Reports a group's stalled partitions on standard error, since scripts parse the tables.</summary>
 internal sealed class StalledPartitions(KafkaClient client, CommandOutput output)
 {
+    /// <summary>A partition without a readable record takes the whole timeout, so only this many are tried.</summary>
+    private const int MaxMisses = 3;
+
     private static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(3);
+
+    /// <summary>Confirms the suspected stalls in which a record from before the first sample is unread.</summary>
+    public async Task ConfirmAsync(DescribedGroup group, CancellationToken cancellationToken)
+    {
+        var misses = 0;
+        foreach (var suspect in group.Suspects.TakeWhile(_ => misses < MaxMisses))
+        {
+            if (await FindRecordAsync(suspect, cancellationToken) < suspect.End)
+            {
+                group.Confirm(suspect);
+            }
+            else
+            {
+                misses++;
+            }
+        }
+    }
 
     /// <summary>Lists the partitions, and on request the commands that read and skip the first one's record.</summary>
     public async Task ReportAsync(DescribedGroup group, bool withCommands, CancellationToken cancellationToken)

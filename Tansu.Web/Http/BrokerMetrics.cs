@@ -420,6 +420,6 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
 
     private sealed record Opened(BrokerCore Broker, ApiTable Apis)
     {
-        public LagMetrics Lags { get; } = new(Broker.Cluster, Broker.Topics, Broker.TimeProvider);
+        public LagMetrics Lags { get; } = new(Broker.Cluster, Broker.Topics, Broker.Lags, Broker.TimeProvider);
     }
 }

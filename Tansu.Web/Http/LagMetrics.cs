@@ -9,7 +9,7 @@ namespace Tansu.Web.Http;
 /// Reports the largest consumer lags in the shards that this broker leads. The offsets of archived groups are kept
 /// between scrapes, so their lag grows without reads of the store. Safe to use from any thread.
 /// </summary>
-internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimeProvider clock)
+internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, LagWatch watch, TimeProvider clock)
 {
     /// <summary>The most pairs of group and topic whose lag is reported.</summary>
     private const int MaxLags = 2_000;
@@ -29,7 +29,6 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
     private static readonly TimeSpan MaxScrapeDelay = TimeSpan.FromSeconds(2);
 
     private readonly Lock _lock = new();
-    private readonly UnreadAges _ages = new();
     private TopicLag[] _known = [];
     private Task _scan = Task.CompletedTask;
     private string[] _scannedRuns = [];
@@ -65,7 +64,6 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
         var ranking = new Ranking(cluster, topics, clock.GetTimestamp());
         var shards = cluster.ReportedShards();
         TopicLag[] lags;
-        long[] agesMs;
         lock (_lock)
         {
             var known = _known.ToLookup(static one => one.Shard);
@@ -84,8 +82,6 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
             }
 
             _known = lags = [.. ranking.Largest];
-            _ages.Begin(clock.NowMs());
-            agesMs = Array.ConvertAll(lags, one => ranking.AgeMsOf(one, _ages));
         }
 
         text.Gauge("tansu_group_lag", $"Consumer lag in records, by group and topic; the {MaxLags} largest.");
@@ -94,10 +90,14 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
             text.Sample(one.Lag, ("group", one.Group), ("topic", one.Topic.Name));
         }
 
-        text.Gauge("tansu_group_lag_seconds", "Estimated age of a group's oldest unread record, by group and topic.");
-        foreach (var (one, ageMs) in lags.Zip(agesMs))
+        text.Gauge("tansu_group_lag_seconds", "Time that the oldest unread record has waited, by group and topic.");
+        foreach (var one in lags)
         {
-            text.Sample(ageMs / 1000, ("group", one.Group), ("topic", one.Topic.Name));
+            // A zero for an unknown lag would end an alert.
+            if (LagMsOf(one) is { } lagMs)
+            {
+                text.Sample(lagMs / 1000, ("group", one.Group), ("topic", one.Topic.Name));
+            }
         }
 
         WriteRebalances(text, shards);
@@ -124,6 +124,22 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
         {
             text.Sample(group.Generation, ("group", groupId));
         }
+    }
+
+    private long? LagMsOf(TopicLag one)
+    {
+        if (one.Lag == 0)
+        {
+            return 0;
+        }
+
+        var group = one.Shard.Replica.Current.State.Groups.GetValueOrDefault(one.Group);
+        var positions = group is { Kind.IsShare: true }
+            ? GroupProgress.PositionsIn(group, one.Topic)
+            : one.Partitions.Zip(one.Offsets, (index, last) =>
+                new GroupPosition(one.Topic, index, last.Offset, last.CommitTimeMs));
+        return PartitionLag.LongestMs(
+            watch.Measure(one.Group, group, positions.Where(at => at.Offset >= 0 && one.Topic.Has(at.Partition))));
     }
 
     private async Task ScanAsync(string[] runs)
@@ -165,9 +181,11 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
         }
     }
 
+    private readonly record struct Commit(long Offset, long CommitTimeMs);
+
     /// <summary>A group's committed offsets in a topic, as read at a timestamp of the clock.</summary>
     private sealed record TopicLag(
-        ClusterShard Shard, string Group, Topic Topic, int[] Partitions, long[] Offsets, long ReadAt)
+        ClusterShard Shard, string Group, Topic Topic, int[] Partitions, Commit[] Offsets, long ReadAt)
     {
         public long Lag { get; init; }
 
@@ -196,11 +214,11 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
             foreach (var topic in GroupProgress.TopicsOf(group, _catalog))
             {
                 Pairs++;
-                var (partitions, offsets) = (new List<int>(), new List<long>());
+                var (partitions, offsets) = (new List<int>(), new List<Commit>());
                 foreach (var (key, offset) in committed[topic.Id])
                 {
                     partitions.Add(key.Partition);
-                    offsets.Add(offset.Offset);
+                    offsets.Add(new(offset.Offset, offset.CommitTimeMs));
                 }
 
                 var one = new TopicLag(shard, groupId, topic, [.. partitions], [.. offsets], readAt);
@@ -218,31 +236,6 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
                     Keep(Measure(one, topic));
                 }
             }
-        }
-
-        public long AgeMsOf(TopicLag one, UnreadAges ages)
-        {
-            if (one.Lag == 0)
-            {
-                return 0;
-            }
-
-            var partitions = EndsOf(one.Topic).Partitions;
-            var positions = one.Shard.Replica.Current.State.Groups.TryGetValue(one.Group, out var group)
-                && group.Kind.IsShare
-                ? GroupProgress.In(group, one.Topic)
-                    .Select(static at => (at.Key.Partition, at.Progress.ShareStartOffset))
-                : one.Partitions.Zip(one.Offsets);
-            var oldestMs = 0L;
-            foreach (var (index, offset) in positions)
-            {
-                if (offset >= 0 && partitions.ElementAtOrDefault(index) is { } partition)
-                {
-                    oldestMs = Math.Max(oldestMs, ages.AgeMsOf(new(one.Topic.Id, index), partition, offset));
-                }
-            }
-
-            return oldestMs;
         }
 
         private static int Compare(TopicLag left, TopicLag right) =>
@@ -271,9 +264,10 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, TimePro
             var lag = 0L;
             for (var index = 0; index < one.Offsets.Length; index++)
             {
-                if (one.Offsets[index] >= 0 && partitions.ElementAtOrDefault(one.Partitions[index]) is { } partition)
+                var offset = one.Offsets[index].Offset;
+                if (offset >= 0 && partitions.ElementAtOrDefault(one.Partitions[index]) is { } partition)
                 {
-                    var next = Math.Max(partition.LogStartOffset, one.Offsets[index]);
+                    var next = Math.Max(partition.LogStartOffset, offset);
                     lag += Math.Max(0, partition.HighWatermark - next);
                     size -= partition.HighWatermark - partition.LogStartOffset;
                 }

@@ -1,7 +1,9 @@
+using Tansu.Broker.Core;
+
 namespace Tansu.Web.Surveys;
 
 /// <summary>Samples the counters that surveys report: problems each second, the load every five.</summary>
-internal sealed class Sampler(LoadMeter load, ProblemWatch watch, TrafficCosts traffic)
+internal sealed class Sampler(LoadMeter load, ProblemWatch watch, TrafficCosts traffic, LagWatch lags)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
@@ -13,6 +15,7 @@ internal sealed class Sampler(LoadMeter load, ProblemWatch watch, TrafficCosts t
     private void Sample()
     {
         watch.Sample();
+        lags.Tick();
         var seconds = Interlocked.Increment(ref _ticks);
         if (seconds % 5 == 0)
         {

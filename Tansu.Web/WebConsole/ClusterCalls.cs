@@ -29,6 +29,7 @@ internal sealed class ClusterCalls(
     IAuthorizer authorizer,
     Auditor auditor,
     RegistryApi registry,
+    GroupDelays delays,
     TimeProvider clock)
 {
     /// <summary>Finds the call for a request.</summary>
@@ -69,7 +70,7 @@ internal sealed class ClusterCalls(
                 topics.WriteDeadLettersAsync(request.Required("topic"), answer.Json, token),
             ("GET", "/api/config-plan") => (_, token) => topics.WritePlanAsync(request, answer.Json, token),
             ("GET", "/api/offsets") => (client, token) => WriteOffsetsAsync(client, request, answer.Json, token),
-            ("GET", "/api/lags") => (client, token) => WriteLagsAsync(client, request, answer.Json, token),
+            ("GET", "/api/lags") => (client, token) => WriteLagsAsync(client, request, answer.Json, connection, token),
             ("GET", "/api/records") => Pieces().ReadOneAsync,
             ("GET", "/api/pieces") => Pieces().ReadManyAsync,
             ("GET", "/api/download") => Pieces().DownloadAsync,
@@ -213,8 +214,12 @@ internal sealed class ClusterCalls(
            select new ConfigChange(one.Name, one.Text is null ? null : Units.configValue(one.Name, one.Text)),
     ];
 
-    private static async Task WriteLagsAsync(
-        KafkaClient client, HttpRequest request, Utf8JsonWriter json, CancellationToken cancellationToken)
+    private async Task WriteLagsAsync(
+        KafkaClient client,
+        HttpRequest request,
+        Utf8JsonWriter json,
+        LocalConnection connection,
+        CancellationToken cancellationToken)
     {
         var (topic, after) = (request.Parameter("topic"), request.Parameter("after"));
         var count = (int)request.Number("count", 1, int.MaxValue, fallback: int.MaxValue);
@@ -226,10 +231,12 @@ internal sealed class ClusterCalls(
         // A user may be allowed to list groups, but not to see the offsets of each. Their lags stay null.
         var silent = new CommandOutput(TextWriter.Null, TextWriter.Null, json: true);
         var lags = await new GroupCommands(client, silent).LagsAsync(groups, topic, cancellationToken);
+        var times = await delays.MeasureAsync(lags, topic, connection.User);
         json.WriteObjects("groups", groups.Where(group => topic is null || lags.ContainsKey(group.GroupId)), group =>
         {
             GroupCommands.WriteJson(json, group);
             json.WriteNumberOrNull("totalLag", lags.GetValueOrDefault(group.GroupId));
+            (times.GetValueOrDefault(group.GroupId) ?? new(group.GroupId, null, 0, HasMembers: false)).Write(json);
         });
         json.WriteString("next", groups.Length < listed.Length ? groups[^1].GroupId : null);
     }

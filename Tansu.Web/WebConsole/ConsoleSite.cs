@@ -146,7 +146,7 @@ internal sealed class ConsoleSite(
                 break;
             case ("GET", "/api/overview"):
                 access.RequireMetrics(visitor);
-                await overview.WriteAsync(answer.Json, withAddresses: visitor.User is not null);
+                await overview.WriteAsync(answer.Json, visitor.User);
                 break;
             case ("GET", "/api/warnings"):
                 access.Require(visitor, Operation.Alter);

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Tansu.Broker.Core;
+using Tansu.Broker.Network;
 using Tansu.Broker.Operations;
 using Tansu.Broker.Settings;
 using Tansu.Client.Operations;
@@ -16,7 +17,12 @@ namespace Tansu.Web.WebConsole;
 
 /// <summary>Tells whether the cluster is well. Uses no handler, so it also answers while the store is away.</summary>
 internal sealed class Overview(
-    Cluster cluster, BrokerMetrics metrics, ClusterCharts charts, ISurveyor surveyor, TimeProvider clock)
+    Cluster cluster,
+    BrokerMetrics metrics,
+    ClusterCharts charts,
+    ISurveyor surveyor,
+    GroupDelays delays,
+    TimeProvider clock)
 {
     /// <summary>All visitors share a check for this time, since each check asks the store.</summary>
     private static readonly TimeSpan CheckAge = TimeSpan.FromSeconds(4);
@@ -32,8 +38,10 @@ internal sealed class Overview(
     private long _checkedAt;
 
     /// <summary>Writes health and history, and for users the addresses that Metadata tells any client.</summary>
-    public async Task WriteAsync(Utf8JsonWriter json, bool withAddresses)
+    public async Task WriteAsync(Utf8JsonWriter json, ConnectionInfo? user)
     {
+        var withAddresses = user is not null;
+        var late = delays.FindLateAsync(user);
         var summing = charts.SumAsync();
         var backup = withAddresses ? cluster.LastBackup.RefreshAsync(BackupCheckAge) : Task.CompletedTask;
         var health = await RecentCheck();
@@ -47,6 +55,7 @@ internal sealed class Overview(
         json.WriteNumber("answeringBrokers", health.Survey.Brokers.Length);
         json.WriteNumber("silentBrokers", health.Survey.Missing.Length);
         charts.Write(json, await summing);
+        GroupDelays.WriteLate(json, await late, withNames: user is not null);
         if (!withAddresses)
         {
             return;

@@ -121,7 +121,13 @@ async function deletions(user) {
 
 async function skip(user, stuck) {
     const { page, see, row, open, press } = user;
+    await open('Overview');
+    await page.getByText('1 group is stalled or delayed.').waitFor({ timeout: 120_000 });
+    await row(/^billing stalled in 1 partition [\d.]+ min$/);
+    await check(user, 'overview');
     await open('Groups');
+    await row(/^billing Stable stalled .* min$/);
+    await check(user, 'groups');
     await open('billing');
     await see('Partition 1 of orders is stalled at offset 1');
     await check(user, 'group');
@@ -212,7 +218,11 @@ exports.incident = async user => {
     await producer.send(orders(0, 'unaffected'));
     await stuck.next();
 
-    // A partition counts as stalled after a minute, which leaves time for other jobs.
+    await user.page.goto('/#group?name=billing');
+    await user.see(/of which the oldest has waited/);
+    assert.equal(await user.page.getByText('Skip…').count(), 0);
+
+    // A partition counts as stalled after 90 s, which leaves time for other jobs.
     for (const job of [times, decimals, interruption, deletions]) await job(user, producer);
     await skip(user, stuck);
     const fixed = await billing(user, true);

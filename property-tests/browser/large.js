@@ -79,12 +79,12 @@ exports.lists = async ({ page, see, row, open, press, type }) => {
     assert.deepEqual((await firstCells(page)).slice(-2), ['Topic-4320', 'Topic-432']);
 
     await rest(page, see);
-    assert.equal(await urlsOf('Groups', /^Group-0 Empty .* 10$/), 1);
+    assert.equal(await urlsOf('Groups', /^Group-0 Empty .* 10 (–|[\d.]+ \w+)$/), 1);
     const all = await (await page.request.get('/api/lags')).json();
     assert.deepEqual([all.groups.filter(group => group.totalLag !== null).length, all.next], [COUNT, null]);
     await press('Lag');
     assert.deepEqual((await firstCells(page)).slice(0, 4), ['Group-4321', 'Group-0', 'Group-1', 'Group-2']);
-    await row(/^Group-4321 Empty .* 19$/);
+    await row(/^Group-4321 Empty .* 19 (–|[\d.]+ \w+)$/);
     await press('Group');
     await press('Next');
     await see('101–200 of 5,000');
@@ -94,7 +94,7 @@ exports.lists = async ({ page, see, row, open, press, type }) => {
     const tooLarge = route => route.fulfill({ status: 422, json: { errors: ['this is too large'] } });
     await page.route(/lags.*count=8192/, tooLarge);
     await page.goto('/#readers?name=wide');
-    await row(/^Group-2 Empty .* 8$/);
+    await row(/^Group-2 Empty .* 8 (–|[\d.]+ \w+)$/);
     assert.deepEqual(await firstCells(page), ['Group-0', 'Group-1', 'Group-2']);
     await page.goto('/#groups');
     await see('1–100 of 5,000');

@@ -98,7 +98,7 @@ async function strangeClients({ page, kafka, row, see, open, press }, topic) {
     await consumer.run({ autoCommit: false, eachMessage: async () => {} });
     await consumer.commitOffsets([{ topic, partition: 0, offset: '5' }]);
     await open('Groups');
-    await row(/Stable classic, consumer 2$/);
+    await row(/Stable classic, consumer 2 (–|[\d.]+ \w+)$/);
     await open(STRANGE);
     await row(STRANGE);
     await fitsAndIsText(page);

@@ -28,7 +28,7 @@ exports.surveys = async ({ page, kafka, see, row, open, press, type }) => {
 
     await open('Groups');
     await open('late');
-    await see(/unread records, the oldest from .* ago. The group has fallen behind by/);
+    await see(/unread records, of which the oldest has waited .*. The group has fallen behind by/);
     await see('Partitions without a committed offset');
     await look(page, 'group');
 

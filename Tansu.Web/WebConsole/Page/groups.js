@@ -27,7 +27,13 @@ const TARGETS = {
 };
 
 const kindOf = group => [...new Set([group.type, group.protocolType])].filter(Boolean);
-const state = group => badge(group.state, group.state === 'Stable' ? '.good' : '');
+
+// Stable says only that the members agree on their partitions, so it is green only while they keep up.
+const state = (group, isStalled) => element('span',
+    badge(group.state, group.state === 'Stable' && !isStalled && !group.delayed ? '.good' : ''),
+    isStalled ? [' ', badge('stalled', '.bad')] : group.delayed && [' ', badge('delayed', '.warning')]);
+
+const stateText = row => `${row.stalledPartitions > 0 ? 'stalled ' : row.delayed ? 'delayed ' : ''}${row.state}`;
 
 // Makes a function that loads all groups with their lags. Groups with many offsets need several smaller answers.
 function lagLoader(topic) {
@@ -49,11 +55,12 @@ function lagLoader(topic) {
 }
 
 const groupList = (live, topic, whenEmpty) => filtered(live, lagLoader(topic), (all, keep) =>
-    card(null, table(keep(all, row => [row.group, row.state]), none(all, whenEmpty), {
+    card(null, table(keep(all, row => [row.group, stateText(row)]), none(all, whenEmpty), {
         Group: [row => row.group, name => link('group', name)],
-        State: [row => row.state, (_, row) => state(row)],
+        State: [stateText, (_, row) => state(row, row.stalledPartitions > 0)],
         Kind: row => kindOf(row).join(', '),
         '#Lag': [row => row.totalLag, number],
+        '#Time lag': [row => row.lagMs, duration],
     })));
 
 export function groups({ live }) {
@@ -147,26 +154,29 @@ function stallBanners(rows, skipButton) {
 }
 
 // Says how far a group is behind, and how its lag has changed in the last minute on this page.
-function lagSummary({ totalLag, lagMs }, lags, isStalled) {
+function lagSummary({ totalLag, lagMs, offsets }, lags, isStalled) {
     if (!totalLag) return false;
+    if (offsets.every(row => !row.lag || row.lagMs === 0)) {
+        return element('p', 'No unread records. The lag counts only transaction markers, aborted records and gaps.');
+    }
     const first = lags.times.findIndex(at => at >= lags.times.at(-1) - 60_000);
     const spanMs = lags.times.at(-1) - lags.times[first];
     const growth = totalLag - (lags.values('total')[first] ?? totalLag);
     const trend = growth === 0
         ? 'The lag has not changed'
         : `The group has ${growth > 0 ? 'fallen behind by' : 'caught up by'} ${counted(Math.abs(growth), 'record')}`;
-    return element('p', counted(totalLag, 'unread record'), lagMs > 0 && `, the oldest from ${duration(lagMs)} ago`, '. ',
+    return element('p', counted(totalLag, 'unread record'),
+        lagMs > 0 && `, of which the oldest has waited ${duration(lagMs)}`, '. ',
         spanMs > 0 && !(isStalled && growth < 0) && `${trend} in the last ${duration(spanMs)}.`);
 }
 
-const withoutCommit = (rows, skipButton) => rows.length > 0 && card('Partitions without a committed offset',
+const withoutCommit = rows => rows.length > 0 && card('Partitions without a committed offset',
     note('These do not count as lag. The consumer’s auto.offset.reset decides whether it reads their records.'),
     table(rows, '', {
         Topic: row => link('records', row.topic),
         '#Partition': row => row.partition,
         '#Records': [row => row.recordsWithoutCommit,
             (count, row) => (count ? nextRecord(row, number(count)) : number(count))],
-        '#': row => row.memberId && row.recordsWithoutCommit > 0 && skipButton(row),
     }));
 
 export function group({ name, live }) {
@@ -174,18 +184,18 @@ export function group({ name, live }) {
     const keyOf = row => `${row.topic} ${row.partition}`;
     const skipButton = row => rowButton('Skip…', `offset ${row.next} of ${row.topic}:${row.partition}`,
         () => skip(name, row, details.refresh));
-    const stalledAt = new Map();
     const details = live(async () => {
         const [described] = (await get('group', { group: name })).groups;
         const committed = described.offsets.filter(row => row.committed !== null);
         const others = described.offsets.filter(row => row.committed === null).concat(described.otherPartitions);
         const trailed = committed.slice(0, MAX_TRAILS).map(row => [keyOf(row), row.lag]);
         lags.add([['total', described.totalLag], ...trailed]);
-        // A commit of the same offset makes no progress.
-        for (const row of committed.filter(one => one.stalled)) stalledAt.set(keyOf(row), row.next);
-        const stalled = committed.filter(row => stalledAt.get(keyOf(row)) === row.next);
+        const stalled = committed.filter(row => row.stalled);
         return [
-            element('p.muted', state(described), ' ', [...kindOf(described), described.assignor].filter(Boolean).join(' · ')),
+            element('p.muted', state(described, stalled.length > 0), ' ',
+                [...kindOf(described), described.assignor].filter(Boolean).join(' · ')),
+            described.delayed && described.members.length === 0 && element('p.banner.warning',
+                'Records are waiting, but the group has no members. Check that its consumers run.'),
             ...stallBanners(stalled, skipButton),
             lagSummary(described, lags, stalled.length > 0),
             chart('Lag', lags.times, { records: lags.values('total') }, number),
@@ -198,9 +208,9 @@ export function group({ name, live }) {
                 '#End': [row => row.latest, number],
                 '#Time lag': [row => row.lagMs, duration],
                 '#Last commit': [row => row.commitTimeMs ?? -1, time],
-                '#': row => row.lag > 0 && described.type !== 'share' && skipButton(row),
+                '#': row => row.stalled && skipButton(row),
             })),
-            withoutCommit(others, skipButton),
+            withoutCommit(others),
             card('Members', table(described.members, 'No members.', {
                 Client: member => member.clientId,
                 Host: member => member.host,

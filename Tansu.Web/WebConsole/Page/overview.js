@@ -1,7 +1,7 @@
 // Shows whether the cluster is well, its last hour, and how to connect.
 import { get } from './api.js';
 import { chart } from './charts.js';
-import { badge, card, copyButton, element, note, title } from './elements.js';
+import { badge, card, copyButton, element, link, note, title } from './elements.js';
 import { bytes, clock, command, counted, duration, number, sentence, time } from './format.js';
 import { table } from './tables.js';
 
@@ -10,12 +10,18 @@ const DETAILS = { tables: 'tables', connections: 'connections' };
 
 const affectsWrites = ({ kind, cause }) => kind === 'store' || kind === 'writes' || (kind === 'space' && cause);
 
-function health({ problem, problems, storeMicroseconds, answeringBrokers, silentBrokers, history: { timeMs, commits } }) {
+function health({
+    problem, problems, storeMicroseconds, answeringBrokers, silentBrokers, lateGroupCount, history: { timeMs, commits },
+}) {
     if (problem && problems.length === 0) return element('p.banner.warning', `The last health check failed: ${problem}.`);
     if (problem) return element('p.banner.bad', `No writes since ${clock(timeMs[commits.indexOf(commits.at(-1))])}: ${problem}.`);
     if (problems.some(affectsWrites)) return element('p.banner.bad', problems.find(affectsWrites).text);
     if (problems.length > 0) return element('p.banner.bad', `Accepting writes, but ${counted(problems.length, 'problem')} detected.`);
     const well = `Accepting writes; storage latency is ${duration(storeMicroseconds / 1000)}.`;
+    if (lateGroupCount > 0 && silentBrokers === 0) {
+        const groups = `${counted(lateGroupCount, 'group')} ${lateGroupCount > 1 ? 'are' : 'is'}`;
+        return element('p.banner.warning', `${well} ${groups} stalled or delayed.`);
+    }
     return silentBrokers > 0
         ? element('p.banner.warning', `${well} No response from ${counted(silentBrokers, 'other broker')}.`)
         : element('p.banner.good', `${well} No problems on ${counted(answeringBrokers, 'broker')}.`);
@@ -46,6 +52,20 @@ const problemList = ({ problems }) => problems.length > 0 && card('Problems', ta
     Remedy: one => withCode(one.cure),
     'Reported by': one => one.brokers.join(', ') || '–',
 }));
+
+function lateness({ stalledPartitions, hasMembers }) {
+    if (stalledPartitions > 0) return badge(`stalled in ${counted(stalledPartitions, 'partition')}`, '.bad');
+    return badge(hasMembers ? 'delayed' : 'delayed, no members', '.warning');
+}
+
+const lateList = ({ lateGroups, lateGroupCount }) => lateGroups.length > 0 && card('Stalled and delayed groups',
+    table(lateGroups, '', {
+        Group: row => link('group', row.group),
+        State: lateness,
+        '#Time lag': [row => row.lagMs, duration],
+    }),
+    lateGroupCount > lateGroups.length
+        && element('p', element('a', { href: '#groups' }, `${number(lateGroupCount - lateGroups.length)} more`)));
 
 function chartScope({ answeringBrokers, silentBrokers, chartedBrokers }) {
     const total = Math.max(chartedBrokers, answeringBrokers + silentBrokers);
@@ -117,6 +137,7 @@ export const overview = ({ session, live }) => [
             copies(answer),
             lostList(answer),
             problemList(answer),
+            lateList(answer),
             chartScope(answer),
             element('div.pair', charts(answer.clusterHistory)),
             ...(answer.brokers ? [members(answer), connecting(session)] : []),

@@ -58,6 +58,7 @@ let tests =
         GroupLooking.tests
         GroupsEverywhere.tests
         GroupTimes.tests
+        TimeLags.tests
         GroupMarks.tests
         StreamsGroups.tests
         ConsumerGroups.tests

@@ -1,11 +1,9 @@
-/// The alerts and the dashboard against known values, and the estimate of the lag in time.
+/// The alerts and the dashboard against known values.
 module Tansu.PropertyTests.EndToEnd.Monitoring
 
 open System
 open System.Text.RegularExpressions
 open Expecto
-open Tansu.Domain
-open Tansu.Web.Http
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.EndToEnd.Prometheus
@@ -41,10 +39,13 @@ let private twoClusters () =
     use staging = new FlaggedBroker([])
     let must broker line = typed 0 broker line |> ignore
     let record = oldRecord "x"
+    let begunAt = DateTimeOffset.UtcNow.ToUnixTimeSeconds()
 
     for broker, count in [ production.Head, 60_000; staging, 70_000 ] do
         must broker $"yes $({record}) | head -n {count} | tansu cat produce orders --json"
         must broker "tansu group reset-offsets billing -t orders --to-earliest --execute"
+
+    let writtenAt = DateTimeOffset.UtcNow.ToUnixTimeSeconds()
 
     use prometheus =
         new Prometheus(jobOfChart (), ("staging", staging) :: [ for one in production -> "production", one ])
@@ -58,13 +59,9 @@ let private twoClusters () =
     prometheus.Expect(panel "production" "tansu_group_lag", [ 60_000.0 ])
     prometheus.Expect(panel ".*" "tansu_groups", [ 1.0; 1.0 ])
     prometheus.Expect("sum(tansu_partitions) + count(tansu_topic_bytes)", [ 4.0 ])
-    let writtenAt = float (Regex.Match(record, @"\d+").Value) / 1000.0
-
-    let error =
-        $"""abs(time() - {writtenAt} - {panel ".*" "tansu_group_lag_seconds"})"""
-
-    prometheus.Expect($"{error} < bool 4", [ 1.0; 1.0 ])
     prometheus.ExpectAlerts("TansuGroupDelayed", 2)
+    let arrivedAt = $"""(time() - {panel ".*" "tansu_group_lag_seconds"})"""
+    prometheus.Expect($"({arrivedAt} >= {begunAt}) < bool {writtenAt + 4L}", [ 1.0; 1.0 ])
     prometheus.ExpectAlerts("TansuGroupBehind", 0)
     Expect.all (panels ".*") (prometheus.Query >> Option.isSome) "every query is valid"
 
@@ -78,7 +75,7 @@ let private twoClusters () =
     must staging $"{record} | tansu cat produce orders --json --transactional-id shop"
     must staging "tansu group reset-offsets billing -t orders --to-offset 110001 --execute"
     prometheus.Expect("max_over_time(tansu_group_lag{namespace='staging'}[5s])", [ 1.0 ])
-    Expect.equal (prometheus.Query(panel "staging" "tansu_group_lag_seconds")) (Some [ 0.0 ]) "a marker has no age"
+    prometheus.Expect(panel "staging" "tansu_group_lag_seconds", [ 0.0 ])
 
     prometheus.ExpectAlerts("TansuDown", 0)
 
@@ -89,38 +86,9 @@ let private twoClusters () =
     prometheus.ExpectAlerts("TansuDown", 1)
     prometheus.Expect("tansu_group_lag{namespace='production'} and on (instance) up == 1", [ 60_000.0 ])
 
-/// A record arrives each second, and merging keeps all of them in one chunk, whose timestamp is therefore useless.
-let private estimate (offsetAt: int64 -> int64) =
-    let ages = UnreadAges()
-    let key = { TopicId = TopicId(Guid.NewGuid()); Partition = 0 }
-
-    for second in 15L..15L..86_400L do
-        let chunk: Chunk = {
-            BaseOffset = 0L
-            LastOffset = second
-            Source = Segment "s"
-            Position = 0
-            Length = 1000
-            MaxTimestampMs = second * 1000L
-        }
-
-        let partition = { Partition.empty with HighWatermark = second + 1L; Chunks = ChunkList.Empty.Add chunk }
-        ages.Begin(second * 1000L)
-        let estimated = ages.AgeMsOf(key, partition, offsetAt second) / 1000L
-        let actual = second - offsetAt second
-        Expect.isTrue (estimated <= actual && estimated >= actual * 4L / 5L - 15L) $"{estimated} s for {actual} s"
-
 let tests =
     testList "monitoring" [
         testCase
             "Prometheus shows true values for two clusters of the chart, one with three brokers at an address"
             twoClusters
-
-        testCase "the lag in seconds keeps its stated error for stuck, slow and delayed consumers" (fun () ->
-            List.iter estimate [
-                min 100L
-                (fun second -> second / 2L)
-                (fun second -> max 0L (second - 600L))
-            ])
-        |> Tier.ci
     ]

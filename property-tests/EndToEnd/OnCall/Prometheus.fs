@@ -24,7 +24,8 @@ let panels (space: string) = [
             Regex.Replace(query, @"\$\w+", ".*")
 ]
 
-/// Scrapes brokers under a job's name and each with its namespace.
+/// Scrapes brokers under a job's name and each with its namespace. A group counts as delayed after 10 s here, and
+/// alerts-test.yml checks the shipped limit.
 type Prometheus(job: string, targets: (string * FlaggedBroker) list) =
     let scratch = new Scratch()
     let address = $"127.0.0.1:{Machine.freePort ()}"
@@ -32,12 +33,16 @@ type Prometheus(job: string, targets: (string * FlaggedBroker) list) =
     let server =
         let config = [
             "global: { scrape_interval: 2s, evaluation_interval: 1s }"
-            $"rule_files: ['{Machine.repository}/docs/alerts.yml']"
+            "rule_files: [alerts.yml]"
             $"scrape_configs:\n- job_name: {job}\n  static_configs:"
             for space, broker in targets do
                 $"  - {{ targets: ['127.0.0.1:{broker.MetricsPort}'], labels: {{ namespace: {space} }} }}"
         ]
 
+        let alerts = File.ReadAllText $"{Machine.repository}/docs/alerts.yml"
+        let delayed = $"[3m]))) > {Tansu.Domain.TimeLag.DelayedAboveMs / 1000L}"
+        Expecto.Expect.stringContains alerts delayed "the alert has the console's limit"
+        File.WriteAllText($"{scratch.Path}/alerts.yml", alerts.Replace(delayed, "[3m]))) > 10"))
         File.WriteAllLines($"{scratch.Path}/prometheus.yml", config)
         Machine.need "prometheus"
         let program = $"{Machine.repository}/artifacts/prometheus-server/usr/bin/prometheus"

@@ -163,7 +163,8 @@ let private lag (brokers: FlaggedBroker list) =
         |> (fun shown -> rows "groups.0.offsets" shown @ rows "groups.0.otherPartitions" shown)
         |> List.sortBy (number "partition")
 
-    Expect.equal (number "lagMs" offsets[0] / 3_600_000L) 1L "hours behind"
+    let lagMs = number "lagMs" offsets[0]
+    Expect.isTrue (lagMs > 0L && lagMs < 600_000L) $"{lagMs} ms in the broker, whatever the timestamp"
     Expect.equal (number "recordsWithoutCommit" offsets[1]) 2L "the partition without a commit"
     Expect.all [ "lag"; "lagMs" ] (fun name -> (at name offsets[1]).ValueKind = JsonValueKind.Null) "it has no lag"
     Expect.equal (number "lagMs" offsets[2]) 0L "a transaction's marker has no age"

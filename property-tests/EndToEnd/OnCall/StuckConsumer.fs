@@ -75,7 +75,14 @@ let private incident () =
     prometheus.ExpectAlerts("TansuGroupDelayed", 1)
     prometheus.Expect("tansu_group_rebalances_total{group='billing'}", [ 1.0 ])
 
-    let described = must "tansu group describe billing --duration 1s"
+    let describe () =
+        must "tansu group describe billing --duration 1s"
+
+    Expect.isFalse ((describe ()).Contains "stalled") "old timestamps and a pause of seconds are no stall"
+
+    let described =
+        Waiting.askUntil (patience * 2.0) describe _.Contains("is stalled in") id
+
     Expect.stringContains described "group billing is stalled in orders:1\n" "the partition"
 
     let advised (command: string) =

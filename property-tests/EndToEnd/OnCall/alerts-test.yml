@@ -39,7 +39,8 @@ tests:
       - { series: 'tansu_commit_seconds_count{log="shard-0"}', values: 0+100x70 }
       - { series: tansu_commit_undecidable_total, values: 0+0x60 1+0x10 }
       - { series: 'tansu_group_lag{group="g",topic="t"}', values: 0+5000x70 }
-      - { series: 'tansu_group_lag_seconds{group="g",topic="t"}', values: 0+60x70 }
+      # A restart leaves a gap.
+      - { series: 'tansu_group_lag_seconds{group="g",topic="t"}', values: 0+60x66 stale _ 4140+60x1 }
       - { series: 'up{job="tansu-prod-metrics"}', values: 0+0x70 }
       - { series: 'up{job="pods",instance="broker"}', values: 1+0x10 0+0x60 }
       - { series: 'up{job="pods",instance="another program"}', values: 0+0x70 }

@@ -262,7 +262,8 @@ let private http =
                     ()
 
                 let text = PrometheusText()
-                LagMetrics(desk.Broker.Cluster, desk.Broker.Topics, desk.Broker.TimeProvider).Write text
+                let broker = desk.Broker
+                LagMetrics(broker.Cluster, broker.Topics, broker.Lags, broker.TimeProvider).Write text
                 Expect.stringContains (string text) "tansu_group_lag{group=\"short\"" "the usual group"
                 Expect.stringContains (string text) "tansu_group_lags 2" "both count"
                 Expect.isLessThan (string text).Length 30_000 "characters"

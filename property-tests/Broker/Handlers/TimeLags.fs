@@ -1,0 +1,319 @@
+/// Time lags and stalls, compared with the records that really are unread. Tests Groups/TimeLag.fs and its driver.
+module Tansu.PropertyTests.Handlers.TimeLags
+
+open System
+open System.Collections.Generic
+open System.Threading
+open Expecto
+open Tansu.Broker.Core
+open Tansu.Codec
+open Tansu.Codec.Records
+open Tansu.Domain
+open Tansu.PropertyTests
+open Tansu.PropertyTests.Handlers.Desk
+open Tansu.PropertyTests.Handlers.GroupRig
+open Tansu.PropertyTests.Handlers.GroupRequests
+open Tansu.PropertyTests.Handlers.TransactionRig
+
+type private Behaviour =
+    /// Reads everything, and commits at this interval.
+    | Healthy of intervalSeconds: int
+    /// Makes no progress. A Java consumer keeps committing the same offset with those of its other partitions.
+    | Stuck of repeatsCommits: bool
+    | Stopped
+
+type private Step =
+    | Write of minutesLate: int
+    | Transact of isCommit: bool * openSeconds: int
+    | Become of Behaviour
+    | Maintain
+    | Restart of downSeconds: int
+    | Takeover
+    | Wait of seconds: int
+
+/// The truth about a record that is not aborted. Times are in milliseconds since 1970.
+type private Written = { WrittenMs: int64; ReadableMs: int64; HasTrueTimestamp: bool }
+
+let private configs = [
+    "cleanup.policy", "compact"
+    "segment.ms", "1000"
+    "min.cleanable.dirty.ratio", "0"
+    "message.timestamp.after.max.ms", string Int64.MaxValue
+]
+
+/// One partition and its group. `waitsForSearch` asks as the command line does, and otherwise as a scrape does.
+type private Story(rig: Rig, first: Node, spare: Node, waitsForSearch: bool) =
+    let now () =
+        rig.Time.GetUtcNow().ToUnixTimeMilliseconds()
+
+    let records = SortedDictionary<int64, Written>()
+    let steps = ResizeArray<Step>()
+    let mutable node, spare = first, spare
+    let mutable behaviour, consumer = Stopped, Consumer "g"
+    let mutable committed, second = 0L, 0
+
+    let mutable movedMs, commitMs, joinedMs, watchedMs, changedMs =
+        now (), now (), now (), now (), now ()
+
+    let partition () =
+        node.Do(fun desk ->
+            task {
+                do! desk.Broker.Cluster.CatchUpAsync patience
+                return desk.Partition("t", 0)
+            })
+
+    let commit offset =
+        task {
+            // New metadata makes the broker store the commit.
+            let request = commitRequest "g" "t" [ 0, offset ]
+            request.Topics[0].Partitions[0].CommittedMetadata <- string second
+            request.MemberId <- consumer.Id
+            request.GenerationIdOrMemberEpoch <- consumer.Generation
+            let! errors = GroupRequests.commit node request
+            Expect.equal errors [ ErrorCode.None ] "committed"
+            commitMs <- now ()
+
+            if offset <> committed then
+                committed <- offset
+                movedMs <- now ()
+                changedMs <- now ()
+        }
+
+    let measure () =
+        node.Do(fun desk ->
+            task {
+                let cluster, lags = desk.Broker.Cluster, desk.Broker.Lags
+                do! cluster.CatchUpAsync patience
+                let group = cluster.ShardOf("g").Replica.Current.State.Groups["g"]
+                let positions = GroupProgress.PositionsOf(group, cluster.Catalog)
+
+                if waitsForSearch then
+                    return! lags.ReadAsync("g", group, positions, CancellationToken.None)
+                else
+                    return lags.Measure("g", group, positions)
+            })
+
+    let check () =
+        task {
+            let! found = measure ()
+            let lagMs = if found.Count = 0 then 0L else found[0].LagMs
+            let isStalled = found.Count > 0 && found[0].IsStalled
+            let isSettled = waitsForSearch || now () - changedMs > 20_000L
+
+            let require isTrue (what: string) =
+                if not isTrue then
+                    failtest $"{what}: {lagMs} ms, stalled: {isStalled}, offset {committed}, %A{List.ofSeq steps}"
+
+            match records |> Seq.tryFind (fun one -> one.Key >= committed) with
+            | None -> require (not isSettled || (lagMs = 0L && not isStalled)) "nothing is unread"
+            | Some(KeyValue(_, record)) ->
+                let waitedMs = now () - record.WrittenMs
+                let ableMs = List.max [ movedMs; joinedMs; record.ReadableMs ]
+
+                let isStuck =
+                    behaviour <> Stopped && now () - ableMs >= TimeLag.StalledAfterMs - 1000L
+
+                require (isStuck || not isStalled || not isSettled) "a false stall"
+
+                if isSettled then
+                    let isSeen = record.WrittenMs >= watchedMs
+                    let watchedForMs = (now () - max watchedMs record.WrittenMs) * 4L / 5L
+
+                    let datedMs =
+                        if record.HasTrueTimestamp then
+                            min waitedMs (now () - commitMs)
+                        else
+                            0L
+
+                    let mostMs =
+                        if isSeen || record.HasTrueTimestamp then
+                            waitedMs
+                        else
+                            max waitedMs (now () - movedMs)
+
+                    let leastMs =
+                        if isSeen then
+                            watchedForMs
+                        else
+                            max watchedForMs (datedMs * 4L / 5L)
+
+                    require (lagMs >= max 1L (leastMs - 6000L)) $"too low for {waitedMs} ms"
+                    require (lagMs <= mostMs + 6000L) $"too high for {waitedMs} ms"
+                    let isOverdue = now () - max ableMs watchedMs > TimeLag.StalledAfterMs + 30_000L
+                    require (isStalled || not (isStuck && isOverdue)) "a missed stall"
+        }
+
+    let wait (count: int) =
+        task {
+            for _ in 1..count do
+                do! rig.Sleep(seconds 1.0)
+                second <- second + 1
+
+                for one in [ node; spare ] do
+                    do! one.Do(fun desk -> task { desk.Broker.Lags.Tick() })
+
+                match behaviour with
+                | Healthy interval when second % interval = 0 ->
+                    // Most clients commit the offset after the last record, and so rest on markers.
+                    let read = records |> Seq.filter (fun one -> one.Value.ReadableMs <= now ())
+                    do! commit (read |> Seq.fold (fun next one -> max next (one.Key + 1L)) committed)
+                | Stuck true when second % 5 = 0 -> do! commit committed
+                | _ -> ()
+
+                if second % 5 = 0 then
+                    do! check ()
+        }
+
+    let write minutesLate =
+        task {
+            let! before = partition ()
+            let timestampMs = now () - 60_000L * int64 minutesLate
+            let batch = batchAt CompressionCodec.None timestampMs 2 10
+            let! _ = node.Do(fun desk -> desk.Produce("t", [ 0, batch ]))
+            let! after = partition ()
+            Expect.equal after.HighWatermark (before.HighWatermark + 2L) "produced"
+
+            for offset in before.HighWatermark .. after.HighWatermark - 1L do
+                records[offset] <- { WrittenMs = now (); ReadableMs = now (); HasTrueTimestamp = minutesLate = 0 }
+        }
+
+    let transact isCommit openSeconds =
+        task {
+            let producer = Transactor($"t{steps.Count}", false)
+            let! started = node.Do(fun desk -> initialize desk producer.TransactionalId 900_000)
+            producer.Id <- started.ProducerId
+            producer.Epoch <- started.ProducerEpoch
+            let! before = partition ()
+            let! _ = node.Do(fun desk -> producer.Produce(desk, "t", [ 0, "x" ]))
+            let record = { WrittenMs = now (); ReadableMs = Int64.MaxValue; HasTrueTimestamp = false }
+            records[before.HighWatermark] <- record
+            do! wait openSeconds
+            let! _ = node.Do(fun desk -> producer.End(desk, isCommit))
+            do! rig.Sleep(seconds 1.0)
+
+            if isCommit then
+                records[before.HighWatermark] <- { record with ReadableMs = now () - 1000L }
+            else
+                records.Remove before.HighWatermark |> ignore
+        }
+
+    let become next =
+        task {
+            if behaviour = Stopped && next <> Stopped then
+                consumer <- Consumer("g", change = fun request -> request.SessionTimeoutMs <- 1_800_000)
+                do! gather rig [ consumer, node ]
+                joinedMs <- now ()
+            elif behaviour <> Stopped && next = Stopped then
+                do! consumer.Leave node
+                consumer <- Consumer "g"
+
+            behaviour <- next
+        }
+
+    let start () = rig.Start(skew = TimeSpan.Zero)
+
+    /// Compaction may have run at any time, so a consumer's view says which records are left.
+    let dropCompacted () =
+        task {
+            let! data = node.Do(fun desk -> fetchFrom desk 1y "t" 0 0L)
+            let left = Set(List.map fst (recordsOf data))
+
+            for offset in List.ofSeq records.Keys do
+                if not (left.Contains offset) then
+                    records.Remove offset |> ignore
+        }
+
+    member _.Begin() =
+        task {
+            let! _ = node.Do(fun desk -> desk.Create("t", 1, configs))
+            do! commit 0L
+            do! wait 5
+        }
+
+    member _.Take(step: Step) =
+        task {
+            steps.Add step
+
+            if not step.IsWait then
+                changedMs <- now ()
+
+            match step with
+            | Write minutesLate -> do! write minutesLate
+            | Transact(isCommit, openSeconds) -> do! transact isCommit openSeconds
+            | Become next -> do! become next
+            | Wait count -> do! wait count
+            | Maintain ->
+                let! _ =
+                    node.Do(fun desk -> desk.Broker.Cluster.Shards[0].Compactor.PassAsync CancellationToken.None)
+
+                do! dropCompacted ()
+            | Restart downSeconds ->
+                do! node.Stop()
+                do! rig.Sleep(seconds (float downSeconds))
+                let! started = start ()
+                node <- started
+                watchedMs <- now () + 5000L
+                joinedMs <- if downSeconds > 0 then now () else joinedMs
+            | Takeover ->
+                node.Kill()
+                node <- spare
+                let! started = start ()
+                spare <- started
+                watchedMs <- now () + 5000L
+
+            if not step.IsWait then
+                changedMs <- now ()
+        }
+
+let private play (rig: Rig) waitsForSearch (steps: Step list) =
+    task {
+        let! first = rig.Start(skew = TimeSpan.Zero)
+        let! spare = rig.Start(skew = TimeSpan.Zero)
+        let story = Story(rig, first, spare, waitsForSearch)
+        do! story.Begin()
+
+        for step in steps do
+            do! story.Take step
+    }
+
+let private randomStep (random: Random) =
+    let oneOf (choices: 'T list) = choices[random.Next choices.Length]
+
+    match random.Next 12 with
+    | 0
+    | 1 -> Write(oneOf [ 0; 0; 20 ])
+    | 2
+    | 3 -> Transact(oneOf [ true; false ], oneOf [ 0; 0; 120 ])
+    | 4
+    | 5 -> Become(oneOf [ Healthy 5; Healthy 30; Healthy 60; Stuck true; Stuck false; Stopped ])
+    | 6 -> Maintain
+    | 7 -> oneOf [ Restart 0; Restart 200; Takeover ]
+    | _ -> Wait(oneOf [ 5; 30; 130 ])
+
+let private stories = [
+    "markers of many producers hide no record",
+    [ Become(Healthy 5) ]
+    @ List.replicate 12 (Transact(true, 0))
+    @ [ Wait 30; Become(Stuck false); Transact(true, 0); Wait 130 ]
+
+    "an aborted transaction is no lag", [ Become(Healthy 5); Transact(true, 0); Transact(false, 0); Wait 130 ]
+    "a long transaction is no stall", [ Become(Healthy 60); Wait 130; Transact(true, 120); Wait 130 ]
+    "old timestamps and rare commits are no stall", [ Become(Healthy 60); Wait 130; Write 20; Maintain; Wait 130 ]
+    "repeated commits hide no stall", [ Become(Stuck true); Write 0; Wait 130 ]
+    "a group that has just started is not stalled", [ Write 0; Wait 130; Become(Healthy 60); Wait 130 ]
+    "a restart keeps the lag", [ Become(Stuck false); Write 0; Wait 130; Maintain; Restart 200; Wait 130 ]
+    "a takeover keeps the lag", [ Become(Stuck false); Write 0; Wait 130; Maintain; Takeover; Wait 130 ]
+    "compaction can remove the record", [ Write 0; Wait 130; Write 0; Wait 5; Maintain; Wait 5; Maintain; Wait 30 ]
+]
+
+let tests =
+    testList "time lag" [
+        for waitsForSearch, asker in [ false, "a scrape"; true, "a request" ] do
+            testList asker [
+                for name, steps in stories do
+                    rigTest name (fun rig -> play rig waitsForSearch steps)
+
+                ordersTest 20 "lags and stalls agree with the true records in any story" (fun rig ->
+                    play rig waitsForSearch [ for _ in 1..25 -> randomStep rig.Scheduler.Random ])
+            ]
+    ]
