@@ -145,6 +145,7 @@ async function skip(user, stuck) {
     assert.equal(await page.locator('dialog tbody tr').count(), 1);
     await press('Skip');
     await page.locator('.banner').waitFor({ state: 'detached' });
+    await page.locator('dialog[open]').waitFor({ state: 'detached' });
 }
 
 async function deadLetters(user, producer, fixed) {

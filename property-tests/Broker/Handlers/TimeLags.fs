@@ -93,12 +93,32 @@ type private Story(rig: Rig, first: Node, spare: Node, waitsForSearch: bool) =
                     return lags.Measure("g", group, positions)
             })
 
+    /// Compaction may run at any time, so a consumer's view says which records are left. Returns true for a change.
+    let dropCompacted () =
+        task {
+            let! data = node.Do(fun desk -> fetchFrom desk 1y "t" 0 0L)
+            let left = Set(List.map fst (recordsOf data))
+
+            let gone = [
+                for offset in records.Keys do
+                    if offset < data.LastStableOffset && not (left.Contains offset) then
+                        offset
+            ]
+
+            for offset in gone do
+                records.Remove offset |> ignore
+                changedMs <- now ()
+
+            return not gone.IsEmpty
+        }
+
     let check () =
         task {
             let! found = measure ()
             let lagMs = if found.Count = 0 then 0L else found[0].LagMs
             let isStalled = found.Count > 0 && found[0].IsStalled
-            let isSettled = waitsForSearch || now () - changedMs > 20_000L
+            let! hasChanged = dropCompacted ()
+            let isSettled = (waitsForSearch && not hasChanged) || now () - changedMs > 20_000L
 
             let require isTrue (what: string) =
                 if not isTrue then
@@ -212,17 +232,6 @@ type private Story(rig: Rig, first: Node, spare: Node, waitsForSearch: bool) =
 
     let start () = rig.Start(skew = TimeSpan.Zero)
 
-    /// Compaction may have run at any time, so a consumer's view says which records are left.
-    let dropCompacted () =
-        task {
-            let! data = node.Do(fun desk -> fetchFrom desk 1y "t" 0 0L)
-            let left = Set(List.map fst (recordsOf data))
-
-            for offset in List.ofSeq records.Keys do
-                if not (left.Contains offset) then
-                    records.Remove offset |> ignore
-        }
-
     member _.Begin() =
         task {
             let! _ = node.Do(fun desk -> desk.Create("t", 1, configs))
@@ -246,7 +255,7 @@ type private Story(rig: Rig, first: Node, spare: Node, waitsForSearch: bool) =
                 let! _ =
                     node.Do(fun desk -> desk.Broker.Cluster.Shards[0].Compactor.PassAsync CancellationToken.None)
 
-                do! dropCompacted ()
+                ()
             | Restart downSeconds ->
                 do! node.Stop()
                 do! rig.Sleep(seconds (float downSeconds))
