@@ -119,7 +119,7 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
     /// <exception cref="EntryMissingException">The first entry is not there.</exception>
     public async Task<IEnumerable<StoredEntry>> ReadAsync(long from, int maxEntries, CancellationToken cancellationToken)
     {
-        var heads = await ReadHeadsAsync(from - 1, maxEntries, cancellationToken).ConfigureAwait(false);
+        var heads = await ReadHeadsAsync(from - 1, maxEntries, cancellationToken);
         return heads.Count > 0 ? heads.Select(head => Decode(head)) : throw new EntryMissingException(log.Name, from);
     }
 

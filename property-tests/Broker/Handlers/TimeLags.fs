@@ -4,6 +4,7 @@ module Tansu.PropertyTests.Handlers.TimeLags
 open System
 open System.Collections.Generic
 open System.Threading
+open System.Threading.Tasks
 open Expecto
 open Tansu.Broker.Core
 open Tansu.Codec
@@ -70,6 +71,14 @@ type private Story(rig: Rig, first: Node, spare: Node, waitsForSearch: bool) =
             request.MemberId <- consumer.Id
             request.GenerationIdOrMemberEpoch <- consumer.Generation
             let! errors = GroupRequests.commit node request
+
+            // A broker that was behind asks the client to retry.
+            let! errors =
+                if errors = [ ErrorCode.CoordinatorLoadInProgress ] then
+                    GroupRequests.commit node request
+                else
+                    Task.FromResult errors
+
             Expect.equal errors [ ErrorCode.None ] "committed"
             commitMs <- now ()
 
@@ -315,8 +324,30 @@ let private stories = [
     "compaction can remove the record", [ Write 0; Wait 130; Write 0; Wait 5; Maintain; Wait 5; Maintain; Wait 30 ]
 ]
 
+/// A record arrives each second for a day, and the group moves too often for a search.
+let private followBacklog (offsetAt: int64 -> int64) =
+    let mutable seen = TimeLag.unseen
+    let mutable position = TimeLag.observe 0L -1L 0L null
+
+    for second in 15L..15L..86_400L do
+        let nowMs = second * 1000L
+        let partition = { Partition.empty with HighWatermark = second + 1L }
+        seen <- TimeLag.see nowMs nowMs partition seen
+        position <- TimeLag.observe nowMs (offsetAt second) nowMs position
+        let namedAtMs = Func<string, int64>(fun _ -> Int64.MaxValue)
+        let sight: PartitionSight = { NowMs = nowMs; Partition = partition; Seen = seen; NamedAtMs = namedAtMs }
+        let estimated = TimeLag.lagMs sight position / 1000L
+        let actual = second - offsetAt second
+        Expect.isTrue (estimated <= actual && estimated >= actual * 4L / 5L - 15L) $"{estimated} s for {actual} s"
+
+    Expect.isLessThan seen.Ends.Length 100 "remembered ends"
+
 let tests =
     testList "time lag" [
+        testCase "keeps its stated error for slow and delayed consumers" (fun () ->
+            followBacklog (fun second -> second / 2L)
+            followBacklog (fun second -> max 0L (second - 600L)))
+
         for waitsForSearch, asker in [ false, "a scrape"; true, "a request" ] do
             testList asker [
                 for name, steps in stories do
@@ -324,5 +355,6 @@ let tests =
 
                 ordersTest 20 "lags and stalls agree with the true records in any story" (fun rig ->
                     play rig waitsForSearch [ for _ in 1..25 -> randomStep rig.Scheduler.Random ])
+                |> Tier.ci
             ]
     ]

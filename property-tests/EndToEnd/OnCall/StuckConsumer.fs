@@ -81,7 +81,7 @@ let private incident () =
     Expect.isFalse ((describe ()).Contains "stalled") "old timestamps and a pause of seconds are no stall"
 
     let described =
-        Waiting.askUntil (patience * 2.0) describe _.Contains("is stalled in") id
+        Waiting.askUntil (patience * 2.0) describe (fun text -> text.Contains "is stalled in") id
 
     Expect.stringContains described "group billing is stalled in orders:1\n" "the partition"
 
