@@ -1,7 +1,7 @@
 namespace Tansu.Domain
 
-/// Kafka's configurations of single groups (org.apache.kafka.coordinator.group.GroupConfig, 4.4). All belong to the
-/// protocols in which the broker assigns.
+/// Kafka's configurations of single groups (org.apache.kafka.coordinator.group.GroupConfig, 4.4), and Tansu's own.
+/// All belong to the protocols in which the broker assigns.
 [<RequireQualifiedAccess>]
 module GroupConfig =
     let private define name configType defaultValue brokerSynonym rule documentation : ConfigDefinition = {
@@ -211,6 +211,21 @@ module GroupConfig =
             "group.streams.task.offset.interval.ms"
             (AtLeast 15000.0)
             "How often streams group members report task offsets, in milliseconds (KIP-1071)."
+        defineInternal
+            "tansu.share.retry.backoff.max.ms"
+            ConfigType.Int
+            "3600000"
+            "tansu.share.retry.backoff.max.ms"
+            (WithinLimits(0.0, 3600000.0))
+            "The maximum pause before a share group redelivers a record, in milliseconds (Tansu only)."
+        defineInternal
+            "tansu.share.retry.backoff.ms"
+            ConfigType.Int
+            "0"
+            "tansu.share.retry.backoff.ms"
+            (WithinLimits(0.0, 3600000.0))
+            "The pause before a share group redelivers a record whose lock was released or has expired, in \
+             milliseconds. It doubles with each delivery (Tansu only)."
     |]
 
     let private validate (name: string) (value: string) =

@@ -18,6 +18,9 @@ internal sealed class ShareLockTable(ShareOptions options)
     /// <summary>The memory of a lock with its member's id, and of a partition without its group's id.</summary>
     private const int ItemBytes = 192;
 
+    /// <summary>The memory of a pause.</summary>
+    private const int PauseBytes = 96;
+
     private readonly Lock _lock = new();
     private readonly Dictionary<(string GroupId, TopicPartition Partition), Hold> _holds = [];
     private readonly long _begun = options.TimeProvider.GetTimestamp();
@@ -179,7 +182,8 @@ internal sealed class ShareLockTable(ShareOptions options)
             }
 
             outcomes = ShareRangeModule.overlay(ended.Outcomes, ask.Gaps);
-            Set(hold, ShareHoldingModule.endLocks(NowMs, ended.RemainingLocks, outcomes, hold.State));
+            var paused = ShareHoldingModule.pause(ended.NewPauses, hold.State);
+            Set(hold, ShareHoldingModule.endLocks(NowMs, ended.RemainingLocks, outcomes, paused));
         }
 
         if (!ask.Gaps.IsEmpty)
@@ -255,21 +259,46 @@ internal sealed class ShareLockTable(ShareOptions options)
     private void Set(Hold hold, ShareHolding state)
     {
         Invariant.Require(!Invariant.IsChecked || AreApart(state.HeldLocks), "a record has at most one lock");
-        _bytes += (state.HeldLocks.Length - hold.State.HeldLocks.Length) * ItemBytes;
+        _bytes += BytesOf(state) - BytesOf(hold.State);
         hold.State = state;
+        if (!state.Pauses.IsEmpty)
+        {
+            var never = Timeout.InfiniteTimeSpan;
+            var dueMs = ShareHoldingModule.resumesAtMs(options.SettingsOf(hold.GroupId), state) - NowMs;
+            hold.PauseTimer ??= options.TimeProvider.CreateTimer(one => Resume((Hold)one!), hold, never, never);
+            hold.PauseTimer.Change(TimeSpan.FromMilliseconds(Math.Max(1, dueMs)), never);
+        }
     }
+
+    /// <summary>Ends the pauses that are due, and wakes this broker's fetches. Those of other brokers poll.</summary>
+    private void Resume(Hold hold)
+    {
+        lock (_lock)
+        {
+            if (_holds.GetValueOrDefault((hold.GroupId, hold.Partition)) == hold)
+            {
+                Set(hold, ShareHoldingModule.resume(options.SettingsOf(hold.GroupId), NowMs, hold.State));
+            }
+        }
+
+        options.Wake(hold.Partition);
+    }
+
+    private static long BytesOf(ShareHolding state) =>
+        (state.HeldLocks.Length * ItemBytes) + (state.Pauses.Length * PauseBytes);
 
     private static bool AreApart(FSharpList<ShareLock> locks) =>
         locks.Zip(locks.Skip(1)).All(static pair => pair.First.Locked.Last < pair.Second.Locked.First);
 
     private void Drop(Hold hold)
     {
-        _bytes -= hold.Bytes + (hold.State.HeldLocks.Length * ItemBytes);
+        _bytes -= hold.Bytes + BytesOf(hold.State);
+        hold.PauseTimer?.Dispose();
         _holds.Remove((hold.GroupId, hold.Partition));
         Invariant.Require(_holds.Count > 0 || _bytes == 0, "locks give back the memory that they have taken");
     }
 
-    /// <summary>Runs as long as there are locks. They also run out at a broker that has stopped.</summary>
+    /// <summary>Runs as long as there are locks or pauses. They also run out at a broker that has stopped.</summary>
     private async Task TickAsync()
     {
         while (true)
@@ -331,5 +360,8 @@ internal sealed class ShareLockTable(ShareOptions options)
 
         /// <summary>Read and changed only under the table's lock.</summary>
         public ShareHolding State { get; set; } = ShareHoldingModule.start(sinceEntry, nowMs);
+
+        /// <summary>Fires when the next pause ends; null before the first pause.</summary>
+        public ITimer? PauseTimer { get; set; }
     }
 }

@@ -44,6 +44,7 @@ let tests =
         Migrations.tests
         ShareLaws.tests
         ShareHoldings.tests
+        SharePauses.tests
         TaskAssignments.tests
         StreamsHeartbeats.tests
         Transactions.tests

@@ -1,6 +1,7 @@
 // Sends the lines of the input as jobs through a share group of three, and adds partitions after half of them.
-// Argument: brokers. A job is a name and what becomes of it: accept, retry (released once), reject or fail (always
-// released). Prints each delivery with its count, then the dead letters.
+// Arguments: brokers, and the retry backoff in milliseconds. A job is a name and what becomes of it: accept, retry
+// (released once), reject or fail (always released). Prints each delivery with its count, and with "early" if it comes
+// before its backoff has ended. Then prints the dead letters.
 import java.io.*;
 import java.time.Duration;
 import java.util.*;
@@ -14,6 +15,8 @@ import org.apache.kafka.common.serialization.*;
 
 public class Workers {
     static final CountDownLatch begun = new CountDownLatch(1);
+    static final Map<String, Long> dueMs = new ConcurrentHashMap<>();
+    static long backoffMs;
     static volatile boolean isDone;
 
     public static void main(String[] arguments) throws Exception {
@@ -21,6 +24,7 @@ public class Workers {
             failure.printStackTrace();
             Runtime.getRuntime().halt(1);
         });
+        backoffMs = Long.parseLong(arguments[1]);
         var jobs = new BufferedReader(new InputStreamReader(System.in)).lines().toList();
         var common = Map.<String, Object>of("bootstrap.servers", arguments[0], "metadata.max.age.ms", 500);
         try (var admin = Admin.create(common);
@@ -70,7 +74,7 @@ public class Workers {
         var changes = new ArrayList<AlterConfigOp>();
         Map.of(
             "share.delivery.count.limit", "3", "errors.deadletterqueue.topic.name", "dlq.jobs",
-            "errors.deadletterqueue.copy.record.enable", "true")
+            "errors.deadletterqueue.copy.record.enable", "true", "tansu.share.retry.backoff.ms", "" + backoffMs)
             .forEach((name, value) -> changes.add(new AlterConfigOp(new ConfigEntry(name, value), AlterConfigOp.OpType.SET)));
         admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, "workers"), changes)).all().get();
     }
@@ -91,7 +95,10 @@ public class Workers {
                     if (job.value().equals("probe")) {
                         begun.countDown();
                     } else {
-                        System.out.println(job.value() + " " + count);
+                        // Both clocks round to milliseconds.
+                        var nowMs = System.nanoTime() / 1_000_000;
+                        var due = dueMs.put(job.value(), nowMs + (backoffMs << (count - 1)) - 2);
+                        System.out.println(job.value() + " " + count + (due != null && nowMs < due ? " early" : ""));
                     }
 
                     var isReleased = job.value().endsWith("fail") || (job.value().endsWith("retry") && count == 1);

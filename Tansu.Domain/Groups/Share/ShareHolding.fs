@@ -15,13 +15,15 @@ type ShareCaller = {
     MostDeliveries: int16
 }
 
-/// A holder's memory of one share partition. Losing it only has records delivered again.
+/// A holder's memory of one share partition. Losing it only has records delivered again, or early.
 [<Struct; NoComparison>]
 type ShareHolding = {
     /// The entry with which the broker took the partition.
     TakenAtEntry: int64
     /// The locks, ordered by offset.
     HeldLocks: ShareLock list
+    /// The records that wait for their next delivery, ordered by offset.
+    Pauses: SharePause list
     /// The outcomes that are being stored. Their records are not handed out meanwhile.
     OutcomesUnderWay: ShareRange list list
     /// The newest fetch of each member. All locks of the member belong to that fetch's session.
@@ -73,6 +75,7 @@ module ShareHolding =
     let start (entry: int64) (nowMs: int64) = {
         TakenAtEntry = entry
         HeldLocks = []
+        Pauses = []
         OutcomesUnderWay = []
         Callers = Map.empty
         LastEventMs = nowMs
@@ -80,7 +83,26 @@ module ShareHolding =
 
     /// Whether the holder may forget the partition.
     let isIdle (holding: ShareHolding) =
-        holding.HeldLocks.IsEmpty && holding.OutcomesUnderWay.IsEmpty
+        holding.HeldLocks.IsEmpty
+        && holding.OutcomesUnderWay.IsEmpty
+        && holding.Pauses.IsEmpty
+
+    /// Makes records wait for their next delivery.
+    let pause (pauses: SharePause list) (holding: ShareHolding) =
+        if pauses.IsEmpty then
+            holding
+        else
+            { holding with Pauses = holding.Pauses @ pauses |> List.sortBy _.Paused.First }
+
+    /// Forgets the pauses that have ended.
+    let resume settings (nowMs: int64) (holding: ShareHolding) = {
+        holding with
+            Pauses = SharePause.remaining settings nowMs holding.Pauses
+    }
+
+    /// The time at which `resume` is due, in milliseconds. There must be a pause.
+    let resumesAtMs settings (holding: ShareHolding) =
+        holding.Pauses |> Seq.map (SharePause.endMs settings) |> Seq.min
 
     /// The member's newest fetch, if it came through another session than the caller's.
     let private elsewhere (memberId: string) (caller: ShareCaller) (holding: ShareHolding) =
@@ -109,8 +131,10 @@ module ShareHolding =
                 range.Deliveries >= caller.MostDeliveries
                 && range.Deliveries <> ShareRange.Finished)
 
+        let paused = holding.Pauses |> List.map _.Paused
+
         let struct (acquired, locks) =
-            ShareLocks.acquire settings nowMs memberId wish partition (passedOver :: underWay) kept
+            ShareLocks.acquire settings nowMs memberId wish partition (passedOver :: underWay) paused kept
 
         let deleted =
             if
@@ -136,7 +160,7 @@ module ShareHolding =
         if isOvertaken memberId caller holding then
             struct (holding, [], [])
         else
-            lockFor settings nowMs memberId caller wish partition holding
+            lockFor settings nowMs memberId caller wish partition (resume settings nowMs holding)
 
     /// Judges a member's acknowledgements; none if it lacks a lock, or has moved to another session since.
     let acknowledge settings nowMs memberId (caller: ShareCaller) acknowledgements partition (holding: ShareHolding) =
@@ -148,7 +172,7 @@ module ShareHolding =
     /// Releases the records of a session that has ended. Those of the member's next session stay locked.
     let endSession settings memberId (caller: ShareCaller) (holding: ShareHolding) =
         match elsewhere memberId caller holding with
-        | Some _ -> { RemainingLocks = holding.HeldLocks; Outcomes = []; DeadLetters = [] }
+        | Some _ -> { RemainingLocks = holding.HeldLocks; Outcomes = []; DeadLetters = []; NewPauses = [] }
         | None -> ShareLocks.releaseAll settings memberId holding.HeldLocks
 
     /// The number of a member's records for which `ShareTurns.isLastChance` holds.
@@ -190,11 +214,14 @@ module ShareHolding =
         let ended =
             ShareLocks.expire settings nowMs (Seq.toArray stranded.Keys) holding.HeldLocks
 
-        let after = { holding with Callers = present }
+        let after = pause ended.NewPauses { holding with Callers = present }
+
+        // Pauses alone are not worth a write, nor keeping the partition from brokers that cannot reach this one.
+        let onlyWaits = holding.HeldLocks.IsEmpty && not holding.Pauses.IsEmpty
 
         if
             not ended.Outcomes.IsEmpty
-            || (isShared && nowMs - holding.LastEventMs >= SignOfLifeMs)
+            || (isShared && not onlyWaits && nowMs - holding.LastEventMs >= SignOfLifeMs)
         then
             let told = { after with LastEventMs = nowMs }
             struct (endLocks nowMs ended.RemainingLocks ended.Outcomes told, ValueSome ended)

@@ -66,6 +66,8 @@ type LocksEnded = {
     Outcomes: ShareRange list
     /// The records among the outcomes that go to the dead-letter topic.
     DeadLetters: DeadLetter list
+    /// The records among the outcomes that wait for their next delivery.
+    NewPauses: SharePause list
 }
 
 /// Acquired records, compared with the batches that the log has there.
@@ -110,7 +112,7 @@ module ShareLocks =
         | _ -> List.rev chosen
 
     /// Locks the first free records for a member. Returns them with the number of this delivery, and all locks.
-    /// `underWay` has the outcomes that are not stored yet; their records are not free.
+    /// `underWay` has the outcomes that are not stored yet; their records are not free, and nor are `paused` ones.
     let acquire
         (settings: ShareSettings)
         (nowMs: int64)
@@ -118,15 +120,19 @@ module ShareLocks =
         (wish: ShareWish)
         (partition: SharePartition)
         (underWay: ShareRange list seq)
+        (paused: ShareRange list)
         (locks: ShareLock list)
         =
-        let free =
-            match SharePartition.unfinished wish.WishedFrom wish.WishedBelow partition with
-            | [] -> []
-            | oldest :: _ as unfinished ->
-                let windowEnd = oldest.First + int64 settings.MaxLocks
+        let unfinished =
+            SharePartition.unfinished wish.WishedFrom wish.WishedBelow partition
 
-                (ShareRange.between wish.BatchRestFrom windowEnd unfinished, underWay)
+        let free =
+            match ShareRange.without paused unfinished with
+            | [] -> []
+            | oldest :: _ as ready ->
+                let windowEnd = SharePause.windowEnd settings unfinished oldest.First
+
+                (ShareRange.between wish.BatchRestFrom windowEnd ready, underWay)
                 ||> Seq.fold (fun free outcomes -> ShareRange.without outcomes free)
                 |> ShareRange.without (locks |> List.map _.Locked)
                 |> List.filter (fun range -> wish.BatchRestFrom < 0L || range.Deliveries = 0s)
@@ -142,9 +148,11 @@ module ShareLocks =
 
             struct (acquired, locks @ added |> List.sortBy _.Locked.First)
 
+    /// Ends or renews the judged locks. `hasFailed` says of a released lock whether its records have to wait.
     let private conclude
         (settings: ShareSettings)
         nowMs
+        (hasFailed: ShareLock -> bool)
         (kept: ShareLock list)
         (judged: (ShareLock * AcknowledgeType) list)
         =
@@ -175,6 +183,16 @@ module ShareLocks =
                     if isGivenUp held verdict then
                         { Dead = held.Locked; IsRejected = (verdict = AcknowledgeType.Reject) }
             ]
+            NewPauses =
+                SharePause.remaining settings nowMs [
+                    for held, verdict in judged do
+                        if
+                            verdict = AcknowledgeType.Release
+                            && hasFailed held
+                            && not (isGivenUp held verdict)
+                        then
+                            { Paused = held.Locked; PausedSinceMs = min nowMs held.LockedUntilMs }
+                ]
         }
 
     let private part (first: int64) (last: int64) (held: ShareLock) = {
@@ -194,7 +212,7 @@ module ShareLocks =
         =
         let rec walk index (offset: int64) (locks: ShareLock list) kept judged =
             if index = acknowledgements.Length then
-                ValueSome(conclude settings nowMs (kept @ locks) (List.rev judged))
+                ValueSome(conclude settings nowMs (fun _ -> true) (kept @ locks) (List.rev judged))
             else
                 let wanted = acknowledgements[index]
                 let first = max offset wanted.FirstAcknowledged
@@ -223,17 +241,21 @@ module ShareLocks =
 
         walk 0 partition.ShareStartOffset locks [] []
 
-    let private releaseWhere settings (isEnded: ShareLock -> bool) (locks: ShareLock list) =
+    let private releaseWhere settings nowMs hasFailed (isEnded: ShareLock -> bool) (locks: ShareLock list) =
         let ended, kept = List.partition isEnded locks
-        conclude settings 0L kept [ for held in ended -> held, AcknowledgeType.Release ]
+        conclude settings nowMs hasFailed kept [ for held in ended -> held, AcknowledgeType.Release ]
 
-    /// Releases the records whose locks have run out, and those of the stranded members, whose broker is gone.
+    /// Releases the records whose locks have run out, and those of the stranded members, whose broker is gone. Only
+    /// the former are paused.
     let expire (settings: ShareSettings) (nowMs: int64) (stranded: string[]) (locks: ShareLock list) =
-        releaseWhere settings (fun held -> held.LockedUntilMs <= nowMs || Array.contains held.LockOwner stranded) locks
+        let isExpired (held: ShareLock) = held.LockedUntilMs <= nowMs
 
-    /// Releases the records of a member whose share session has ended.
+        locks
+        |> releaseWhere settings nowMs isExpired (fun held -> isExpired held || Array.contains held.LockOwner stranded)
+
+    /// Releases the records of a member whose share session has ended, without a pause.
     let releaseAll (settings: ShareSettings) (memberId: string) (locks: ShareLock list) =
-        releaseWhere settings (fun held -> held.LockOwner = memberId) locks
+        releaseWhere settings 0L (fun _ -> false) (fun held -> held.LockOwner = memberId) locks
 
     /// Compares acquired records with the log. The broker has read from the first of them up to `readBelow`
     /// (exclusive), and `batches` has the offsets of the batches there that the group may see.

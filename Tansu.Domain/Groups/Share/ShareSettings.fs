@@ -11,6 +11,10 @@ type ShareSettings = {
     MaxLocks: int
     /// The time for which a record is locked, in milliseconds.
     LockMs: int
+    /// The pause after a record's first failed delivery, in milliseconds. It doubles with each further one.
+    BackoffMs: int
+    /// The longest pause between deliveries, in milliseconds.
+    MaxBackoffMs: int
     /// Whether members may renew locks.
     MayRenew: bool
     /// Whether records of open and aborted transactions are hidden.
@@ -63,6 +67,8 @@ module ShareSettings =
             DeliveryLimit = int16 (text "share.delivery.count.limit")
             MaxLocks = int (text "share.partition.max.record.locks")
             LockMs = int (text "share.record.lock.duration.ms")
+            BackoffMs = int (text "tansu.share.retry.backoff.ms")
+            MaxBackoffMs = int (text "tansu.share.retry.backoff.max.ms")
             MayRenew = text "share.renew.acknowledge.enable" = "true"
             ReadsCommitted = text "share.isolation.level" = "read_committed"
             StartAgeMs =

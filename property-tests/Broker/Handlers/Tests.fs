@@ -66,6 +66,7 @@ let tests =
         ShareQueues.tests
         ShareGrowth.tests
         ShareLimits.tests
+        ShareRetries.tests
         Transacting.tests
         PartialFetches.tests
         TransactionFencing.tests

@@ -38,7 +38,7 @@ let private run (program: string) (flags: string) (arguments: string list) (inpu
     let output = (shellWithin limit "timeout" command (String.Join('\n', input))).Result
     List.ofArray (output.Split('\n', StringSplitOptions.RemoveEmptyEntries))
 
-let private queue () =
+let private queue (backoffMs: int) () =
     let random = Random(int Check.seed)
     let fates = [| "accept"; "accept"; "accept"; "retry"; "reject"; "fail" |]
     let jobs = List.init 300 (fun number -> number, fates[random.Next fates.Length])
@@ -57,7 +57,9 @@ let private queue () =
     ]
 
     let output =
-        run "Workers" "--group-share-heartbeat-interval-ms 1000" [] [ for number, fate in jobs -> $"{number} {fate}" ]
+        run "Workers" "--group-share-heartbeat-interval-ms 1000" [ string backoffMs ] [
+            for number, fate in jobs -> $"{number} {fate}"
+        ]
 
     Expect.sequenceEqual (List.sort output) (List.sort expected) "deliveries and dead letters"
 
@@ -85,7 +87,8 @@ let private counting (protocol: string) () =
 
 let tests =
     testList "Java" [
-        testCase "share consumers get each job as often as they ask for, also in added partitions" queue
+        testCase "share consumers get each job as often as they ask for, also in added partitions" (queue 0)
+        testCase "share consumers get no job again before its retry backoff has ended" (queue 300)
         for protocol in [ "classic"; "streams" ] do
             testCase
                 $"Kafka Streams counts exactly once although a thread fails, with group.protocol={protocol}"
