@@ -90,7 +90,7 @@ module internal ClientCommands =
                  [default: all]"
             flag "--deleted" "" "List the deleted topics that `tansu topic undelete` can recover, newest first."
         ]
-        command "topic describe" "Show partitions, leaders, offsets and configurations of topics." [
+        command "topic describe" "Show record counts, partitions, leaders, offsets and configurations of topics." [
             flag "" "name" "The topic to describe; may be repeated. [default: all]"
         ]
         command "topic alter" "Add partitions to topics, or change their configurations." [
@@ -103,8 +103,12 @@ module internal ClientCommands =
             "topic delete"
             "Delete topics with all their records. On Tansu, `tansu topic undelete` can recover them."
             [
-                flag "" "name" "The topic to delete, with all its records; may be repeated."
-                flag "--if-exists" "" "Do not fail if the topic does not exist."
+                flag
+                    ""
+                    "name"
+                    "The exact name of a topic, or a pattern with * and ?, such as 'test-*'; may be repeated. A \
+                     pattern lists its topics and asks first, or needs --execute in a script."
+                flag "--if-exists" "" "Do not fail if the topic does not exist, or no topic matches."
             ]
         command "topic delete-records" "Delete the oldest records of topics." [
             flag "" "name:partitions" "A topic, or some of its partitions, such as orders:0,2; may be repeated."
@@ -134,6 +138,7 @@ module internal ClientCommands =
         command "group list" "List the consumer groups." [
             flag "--state" "name" "Only groups in this state, such as Stable or Empty; accepts a comma-separated list."
             flag "--type" "name" "Only groups of these types: classic, consumer, share or streams."
+            flag "--topic" "name" "Only groups that read this topic, with their lag in it. Alias: -t."
             flag "--lag" "" "Also show the total lag of each group. This is the default on a terminal."
         ]
         command "group describe" "Show members, assignments, committed offsets and lag of consumer groups." [

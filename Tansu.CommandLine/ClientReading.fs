@@ -568,7 +568,13 @@ module internal ClientReading =
         | "topic delete-records" -> OnTopics(deleteRecords typed)
         | "topic undelete"
         | "topic restore" -> OnHistory(restoreTopic command typed)
-        | "group list" -> OnGroups(ListGroups(split "--state" typed, split "--type" typed, has "--lag" typed))
+        | "group list" ->
+            let states, types, withLag =
+                split "--state" typed, split "--type" typed, has "--lag" typed
+
+            match one "--topic" typed with
+            | Some topic -> OnGroups(ListReaders(topic, states, types, withLag))
+            | None -> OnGroups(ListGroups(states, types, withLag))
         | "group describe" when has "--duration" typed && not (has "--members" typed) ->
             let seconds = optional "--duration" (Units.seconds 1 3600) 0 typed
             OnGroups(WatchGroups(Array.ofList (List.distinct (all "" typed)), seconds))

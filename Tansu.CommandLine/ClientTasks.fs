@@ -118,6 +118,8 @@ type TopicTask =
 type GroupTask =
     /// List the groups with one of the states and one of the types; an empty array admits all.
     | ListGroups of states: string array * types: string array * withLag: bool
+    /// List those of them that read a topic.
+    | ListReaders of topic: string * states: string array * types: string array * withLag: bool
     /// Describe groups; all of them if no name is given.
     | DescribeGroups of groups: string array * onlyMembers: bool
     /// Reset offsets; without topics, those of all partitions with a committed offset. Only prints the plan unless

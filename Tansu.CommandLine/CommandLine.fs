@@ -107,7 +107,10 @@ module internal ArgumentParsing =
             arguments
             |> Array.tryFind (fun argument -> Regex.IsMatch(argument, "^--(execute|yes|dry-run)="))
 
-        match valuedConsent, mistake command arguments needed, ClientReading.readBy ClientReading.consent typed with
+        let wrong =
+            mistake command arguments needed |> Option.orElse (HeaderText.mistake arguments)
+
+        match valuedConsent, wrong, ClientReading.readBy ClientReading.consent typed with
         | Some argument, _, _ -> WrongArguments $"{argument.Substring(0, argument.IndexOf '=')} takes no value"
         | None, Some line, _
         | None, None, Error line -> WrongArguments line
@@ -193,9 +196,9 @@ type CommandLine private () =
         let hint =
             match line.Split '\'' with
             | [| "unrecognized argument: "; typed; _ |] ->
-                match RustTansu.hintFor typed with
-                | Some hint when command = "broker" -> hint
-                | _ when command = "cat consume" && typed = "-e" -> " Without --follow, the command exits at the end."
+                match RustTansu.hintFor typed, Habits.advice command typed with
+                | Some hint, _ when command = "broker" -> hint
+                | _, Some advice -> advice
                 | _ -> Habits.hint typed (ArgumentParsing.flagsOf command)
             | _ -> ""
 
@@ -295,9 +298,10 @@ type CommandLine private () =
             match ClientCommands.tryFind $"{first} {arguments[1]}" with
             | None ->
                 let hint =
-                    match Habits.hint arguments[1] (Help.choices first) with
-                    | "" -> " Available commands: " + String.concat ", " (Help.choices first) + "."
-                    | near -> near
+                    match Habits.advice first arguments[1], Habits.hint arguments[1] (Help.choices first) with
+                    | Some advice, _ -> advice
+                    | None, "" -> " Available commands: " + String.concat ", " (Help.choices first) + "."
+                    | None, near -> near
 
                 Choice2Of2(refuseWith hint $"tansu {first}" $"unknown command '{first} {arguments[1]}'")
             | Some command when

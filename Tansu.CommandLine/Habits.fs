@@ -156,6 +156,24 @@ module internal Habits =
         | "--timestamp" -> [ "--at" ]
         | _ -> []
 
+    /// Explains how to do what a flag or subcommand of another tool does, where no single name says it.
+    let advice (command: string) (typed: string) =
+        match command, typed with
+        | "cat consume", "-e" -> Some " Without --follow, the command exits at the end."
+        | "cat consume", "-f" -> Some " Did you mean '--format'? To wait for new records, use --follow."
+        | "cat consume", "-Z" -> Some " To print null keys and values as NULL, use --null-value NULL."
+        | "cat produce", ("-Z" | "--tombstone") -> Some " To send empty values as tombstones, use --null-value ''."
+        | "cat produce", ("-f" | "--file") ->
+            Some
+                " Use --key-separator for lines with keys, --json for JSON lines, --whole-file FILE for a file as one \
+                 record, or < FILE for its lines."
+        | ("apply" | "schema register" | "schema check"), ("-f" | "--file") -> Some " Give the file without a flag."
+        | ("topic" | "cat"), ("copy" | "cp" | "clone") ->
+            Some
+                " Use `tansu topic restore SOURCE --at now --as TARGET` for a new topic, `tansu cat resend SOURCE --to \
+                 TARGET` for an existing one, or `tansu mirror` for another cluster."
+        | _ -> None
+
     /// Suggests one of the commands or flags for an unknown one, by its meaning or else by its spelling.
     let hint (typed: string) (names: string list) =
         let hasWord (name: string) =

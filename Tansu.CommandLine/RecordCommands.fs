@@ -83,7 +83,7 @@ module internal RecordCommands =
         flag "--partition" "number" "The partition; accepts a comma-separated list. Alias: -p. [default: all]"
 
     let private cat = [
-        command "cat produce" "Produce a record for each line of standard input." [
+        command "cat produce" "Produce a record for each line of standard input, or one for a whole file." [
             flag "" "topic" "The topic. The broker creates it if auto.create.topics.enable is true."
             topic
             flag
@@ -91,7 +91,11 @@ module internal RecordCommands =
                 "text"
                 "The text between the key and the value of a line. \\t means a tab, and a single space means any run of spaces and tabs. Alias: -K."
             flag "--key" "text" "The key of every record. Alias: -k."
-            flag "--header" "name=value" "A header of every record; may be repeated. Alias: -H."
+            flag "--header" "name=value" "A header of every record, also as name:value; may be repeated. Alias: -H."
+            flag
+                "--whole-file"
+                "path"
+                "Produce one record whose value is this file, byte for byte. Use - for all of standard input."
             flag
                 "--partition"
                 "number"

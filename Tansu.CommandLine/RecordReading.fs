@@ -98,10 +98,9 @@ module internal RecordReading =
         oneOf "--isolation" [ "read_committed"; "read_uncommitted" ] fallback typed = "read_committed"
 
     let private header (text: string) : RecordHeaderText =
-        // rpk separates the name and the value with a colon.
-        match text.IndexOf(if text.Contains '=' then '=' else ':') with
-        | equals when equals > 0 -> { Name = text.Substring(0, equals); Value = text.Substring(equals + 1) }
-        | _ -> refuse $"--header: '{text}' is not allowed: expected name=value"
+        match HeaderText.split text with
+        | Some(name, value) -> { Name = name; Value = value }
+        | None -> refuse $"--header: '{text}' is not allowed: expected name=value"
 
     let private listed (texts: string list) =
         texts
@@ -136,7 +135,17 @@ module internal RecordReading =
         | None
         | Some "json"
         | Some "text" -> ()
-        | Some other -> refuse $"--format: '{other}' is not allowed: expected text or json"
+        | Some other ->
+            refuse $"--format: '{other}' is not allowed: expected text or json. For keys, use --key-separator"
+
+        match one "--whole-file" typed with
+        | Some "" -> refuse "--whole-file needs a path, or - for standard input"
+        | Some _ when isJson || has "--key-separator" typed || has "--only-lines" typed ->
+            refuse "--whole-file cannot be combined with --json, --key-separator or --only-lines, which apply to lines"
+        | _ -> ()
+
+        if (all "" typed @ all "--topic" typed |> List.distinct).Length > 1 then
+            refuse "only one topic may be specified. To produce a file, use --whole-file FILE, or < FILE for its lines"
 
         if
             isJson
@@ -176,6 +185,7 @@ module internal RecordReading =
             ValueSubject = text "--value-subject" typed
             IsRaw = has "--raw" typed
             KeepsPartitions = has "--keep-partitions" typed
+            WholeFile = text "--whole-file" typed
             Lines =
                 match listed (all "--only-lines" typed) with
                 | [] -> [| { First = 1L; Last = Int64.MaxValue } |]

@@ -31,6 +31,8 @@ type ProduceTask = {
     IsRaw: bool
     /// Whether a record goes to the partition that its JSON object names, whatever its key is.
     KeepsPartitions: bool
+    /// The file whose whole content is one value, or `-` for standard input; null to read lines.
+    WholeFile: string | null
     /// The lines to write.
     Lines: LineRange array
     /// The codec: `none`, `gzip`, `snappy`, `lz4` or `zstd`.

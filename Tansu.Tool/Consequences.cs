@@ -149,7 +149,8 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
             .Where(static item => item.Value.ErrorCode != ErrorCode.UnknownTopicOrPartition)
             .ToDictionary(static item => item.Key, static item => item.Value.Partitions.Length, StringComparer.Ordinal);
 
-    private async Task<ChangePlan> OfDeleteAsync(string[] topics) =>
+    /// <summary>The plan of deleting topics by their exact names.</summary>
+    public async Task<ChangePlan> OfDeleteAsync(string[] topics) =>
         Array.FindAll(topics, (await PartitionsAsync(topics)).ContainsKey) is { Length: > 0 } found
             ? await UnlessKeptAsync($"delete {Named("topic", found)}", "the records")
             : new("delete nothing") { Notes = [$"There is no {Named("topic", topics)}."] };

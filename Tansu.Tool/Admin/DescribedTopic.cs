@@ -16,10 +16,18 @@ namespace Tansu.Tool.Admin;
 internal sealed class DescribedTopic(
     MetadataTopic topic, Offsets earliest, Offsets latest, Config[] configs)
 {
+    /// <summary>Whether compaction may have removed records between the offsets.</summary>
+    public bool IsCompacted { get; init; }
+
+    /// <summary>The sum of the partitions' counts; null if one is unknown.</summary>
+    private long? Records => topic.Partitions.Aggregate((long?)0, (sum, one) => sum + RecordsOf(one.PartitionIndex));
+
     /// <summary>Writes the topic for people.</summary>
     public void WriteText(CommandOutput output)
     {
-        output.Line($"topic {topic.Name}, id {IdOf(topic.TopicId)}, partitions {topic.Partitions.Length}, replicas {TopicCommands.ReplicasOf(topic)}");
+        var records = Records is { } count ? $", records {(IsCompacted && count > 0 ? "at most " : "")}{count}" : "";
+        output.Line($"topic {topic.Name}, id {IdOf(topic.TopicId)}, partitions {topic.Partitions.Length}, "
+            + $"replicas {TopicCommands.ReplicasOf(topic)}{records}");
         var table = new TextTable("PARTITION", "LEADER", "EPOCH", "REPLICAS", "IN SYNC", "EARLIEST", "LATEST");
         foreach (var partition in topic.Partitions)
         {
@@ -50,6 +58,7 @@ internal sealed class DescribedTopic(
         json.WriteString("id", IdOf(topic.TopicId));
         json.WriteBoolean("internal", topic.IsInternal);
         json.WriteNumber("replicationFactor", TopicCommands.ReplicasOf(topic));
+        json.WriteNumberOrNull("records", Records);
         json.WriteObjects("partitions", topic.Partitions, partition =>
         {
             json.WriteNumber("partition", partition.PartitionIndex);
@@ -59,6 +68,7 @@ internal sealed class DescribedTopic(
             json.WriteNumbers("inSync", partition.IsrNodes);
             json.WriteNumberOrNull("earliest", OffsetOf(earliest, partition.PartitionIndex));
             json.WriteNumberOrNull("latest", OffsetOf(latest, partition.PartitionIndex));
+            json.WriteNumberOrNull("records", RecordsOf(partition.PartitionIndex));
         });
         json.WriteObjects("configs", configs, config =>
         {
@@ -67,6 +77,10 @@ internal sealed class DescribedTopic(
             json.WriteString("source", ConfigWords.Source(config.ConfigSource));
         });
     }
+
+    // The count is of offsets, and those of internal topics have vast gaps.
+    private long? RecordsOf(int partition) =>
+        topic.IsInternal ? null : OffsetOf(latest, partition) - OffsetOf(earliest, partition);
 
     private long? OffsetOf(Offsets offsets, int partition) =>
         offsets.TryGetValue(new TopicPartition(topic.Name ?? "", partition), out var found) && found.Error is null ? found.Offset : null;

@@ -20,7 +20,8 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
     /// <exception cref="KafkaClientException">The task failed completely.</exception>
     public Task RunAsync(GroupTask task, CancellationToken cancellationToken) => task switch
     {
-        GroupTask.ListGroups list => ListAsync(list.states, list.types, list.withLag, cancellationToken),
+        GroupTask.ListGroups list => ListAsync(null, list.states, list.types, list.withLag, cancellationToken),
+        GroupTask.ListReaders list => ListAsync(list.topic, list.states, list.types, list.withLag, cancellationToken),
         GroupTask.DescribeGroups describe => DescribeAsync(describe.groups, describe.onlyMembers, cancellationToken),
         GroupTask.WatchGroups watch => WatchAsync(watch.groups, watch.seconds, cancellationToken),
         GroupTask.ResetOffsets reset => new OffsetReset(client, output, reset.execute).RunAsync(
@@ -79,16 +80,21 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         }
     }
 
-    private async Task ListAsync(string[] states, string[] types, bool withLag, CancellationToken cancellationToken)
+    private async Task ListAsync(
+        string? topic, string[] states, string[] types, bool withLag, CancellationToken cancellationToken)
     {
         var groups = await _admin.ListGroupsAsync(states, types, cancellationToken);
+        if (topic is not null)
+        {
+            groups = await new TopicReaders(client, output, topic).AmongAsync(groups, cancellationToken);
+        }
 
         // A terminal shows the lag unasked, so a missing ACL for a group's offsets is no failure there.
         var reader = withLag ? this : new GroupCommands(client, new(TextWriter.Null, TextWriter.Null, json: true));
         withLag |= output.Columns is not null;
         string[] headings = ["GROUP", "TYPE", "STATE", "PROTOCOL"];
         var table = new TextTable(withLag ? [.. headings, "LAG"] : headings);
-        var lags = withLag ? await reader.LagsAsync(groups, null, cancellationToken) : [];
+        var lags = withLag ? await reader.LagsAsync(groups, topic, cancellationToken) : [];
         foreach (var group in groups)
         {
             var lagText = lags.GetValueOrDefault(group.GroupId) is { } lag ? ValueText.Number(lag) : null;

@@ -186,7 +186,11 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
 
         var configs = await _admin.DescribeConfigsAsync(ConfigResourceType.Topic, name, cancellationToken);
         Array.Sort(topic.Partitions, (one, other) => one.PartitionIndex.CompareTo(other.PartitionIndex));
-        return new DescribedTopic(topic, earliest, latest, Array.FindAll(configs, ConfigWords.IsSet));
+        var policy = Array.Find(configs, static config => config.Name == "cleanup.policy")?.Value ?? "";
+        return new DescribedTopic(topic, earliest, latest, Array.FindAll(configs, ConfigWords.IsSet))
+        {
+            IsCompacted = policy.Contains("compact", StringComparison.Ordinal),
+        };
     }
 
     /// <summary>The number of replicas of the topic's partitions.</summary>

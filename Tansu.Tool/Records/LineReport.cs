@@ -26,6 +26,9 @@ internal sealed class LineReport
         _errors = errors;
     }
 
+    /// <summary>The name of the input if all of it is one record; null if it has lines.</summary>
+    public string? FileName { get; init; }
+
     /// <summary>The number of the current line. Each wanted line before it is in a batch, blank or refused.</summary>
     public long Line { get; private set; } = 1;
 
@@ -51,7 +54,7 @@ internal sealed class LineReport
         if (!_noted.Contains(notice))
         {
             _noted.Add(notice);
-            _errors.WriteLine($"note: from line {Line}: {notice}");
+            _errors.WriteLine($"note: {FileName ?? $"from line {Line}"}: {notice}");
         }
     }
 
@@ -61,7 +64,7 @@ internal sealed class LineReport
         _unwritten.Add(Line);
         if (++_mistakes <= MaxReportedMistakes)
         {
-            _errors.WriteLine($"tansu: line {Line}: {mistake}");
+            _errors.WriteLine($"tansu: {FileName ?? $"line {Line}"}: {mistake}");
         }
     }
 
@@ -72,6 +75,16 @@ internal sealed class LineReport
     /// <param name="isWhole">Whether the input was read to its end.</param>
     public void Summarize(bool isWhole)
     {
+        if (FileName is not null)
+        {
+            if (_inDoubt.ToString().Length > 0)
+            {
+                _errors.WriteLine("tansu: the record may or may not have been written, so check the topic for it");
+            }
+
+            return;
+        }
+
         while (!isWhole && _wanted.TryDequeue(out var range))
         {
             _unwritten.Add(new LineRange(Math.Max(range.First, Line), range.Last));

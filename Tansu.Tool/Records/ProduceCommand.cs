@@ -9,15 +9,16 @@ using static Tansu.Tool.Terminal.ValueText;
 
 namespace Tansu.Tool.Records;
 
-/// <summary>Runs `tansu cat produce`, which writes a record for each line.</summary>
+/// <summary>Runs `tansu cat produce`, which writes a record for each line, or one for a file.</summary>
 internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Stream input, TextWriter errors)
 {
-    private const int MaxLineBytes = 256 * 1024 * 1024;
+    /// <summary>The longest line or file.</summary>
+    public const int MaxRecordBytes = 256 * 1024 * 1024;
 
     private readonly ConcurrentQueue<ProducerBatch> _free = [];
     private readonly Dictionary<int, ProducerBatch> _open = [];
     private readonly CompressionCodec _codec = Codecs.Named(task.Compression);
-    private readonly LineReport _report = new(task.Lines, errors);
+    private readonly LineReport _report = new(task.Lines, errors) { FileName = WholeFile.NameOf(task) };
     private long _oldestOpen;
     private TopicLimits _limits = TopicLimits.Unknown;
     private int _inTurn;
@@ -38,6 +39,8 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     /// </exception>
     public async Task<bool> RunAsync(CancellationToken cancellationToken)
     {
+        // Read a file first, so that a mistyped path creates no topic.
+        var file = task.WholeFile is null ? default : await WholeFile.ReadAsync(task, input, cancellationToken);
         await new TypedNames(client, errors).CreateIfNewTopicAsync(task.Topic, cancellationToken);
         var options = new ProducerOptions { Topic = task.Topic, Acks = (short)task.Acks, Codec = _codec, TransactionalId = task.TransactionalId };
         await using var producer = await RecordProducer.OpenAsync(client, options, Recycle, cancellationToken);
@@ -52,7 +55,16 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         KafkaClientException? failure = null;
         try
         {
-            isWhole = await SendLinesAsync(producer, cancellationToken);
+            if (task.WholeFile is null)
+            {
+                isWhole = await SendLinesAsync(producer, cancellationToken);
+            }
+            else
+            {
+                isWhole = true;
+                await AppendFileAsync(producer, file);
+            }
+
             await SendOpenAsync(producer);
         }
         catch (KafkaClientException refusal)
@@ -102,10 +114,24 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         return isCommit;
     }
 
+    private async Task AppendFileAsync(RecordProducer producer, ReadOnlyMemory<byte> content)
+    {
+        try
+        {
+            var record = new ParsedRecord();
+            new RecordLines(task, _report.Note, Encoders.Keys, Encoders.Values).ReadValue(content, record);
+            await AppendAsync(producer, record);
+        }
+        catch (FormatException mistake)
+        {
+            _report.Refuse(mistake.Message);
+        }
+    }
+
     // Returns false if it was stopped before the end.
     private async Task<bool> SendLinesAsync(RecordProducer producer, CancellationToken cancellationToken)
     {
-        var lines = new LineReader(new TextInput(input, task.IsRaw, _report.Note), MaxLineBytes);
+        var lines = new LineReader(new TextInput(input, task.IsRaw, _report.Note), MaxRecordBytes);
         var parser = new RecordLines(task, _report.Note, Encoders.Keys, Encoders.Values);
         var record = new ParsedRecord();
         while (true)

@@ -38,6 +38,10 @@ internal sealed class RecordLines
         _json = task.IsJson
             ? new RecordJsonReader(new RecordTimes(task.IsRaw, onNotice)) { Keys = keys, Values = values }
             : null;
+        if (Array.Exists(task.Headers, static header => header.Name.Contains(':', StringComparison.Ordinal)))
+        {
+            onNotice("a header's name includes a colon; to end the name there, write = instead of the colon");
+        }
     }
 
     private static ReadOnlySpan<byte> Mark => "\uFEFF"u8;
@@ -63,23 +67,28 @@ internal sealed class RecordLines
             CheckText(line.Span);
         }
 
-        record.Clear();
-        foreach (var header in _headers)
+        if (_json is null)
         {
-            record.Headers.Add(header);
-        }
-
-        if (_json is not null)
-        {
-            _json.Read(line, record);
-            if (!_json.HasValue)
-            {
-                _onNotice("objects without a value are tombstones, which delete their key in a compacted topic; write "
-                    + "\"value\":null if that is intended");
-            }
-
+            ReadValue(line, record);
             return true;
         }
+
+        Begin(record);
+        _json.Read(line, record);
+        if (!_json.HasValue)
+        {
+            _onNotice("objects without a value are tombstones, which delete their key in a compacted topic; write "
+                + "\"value\":null if that is intended");
+        }
+
+        return true;
+    }
+
+    /// <summary>Reads a line or a whole file as a value, after its key if there is a separator.</summary>
+    /// <exception cref="FormatException">The key or the value does not match its schema.</exception>
+    public void ReadValue(ReadOnlyMemory<byte> line, ParsedRecord record)
+    {
+        Begin(record);
 
         // A null array would convert to empty bytes instead of null.
         record.Key = _key is null ? default(ReadOnlyMemory<byte>?) : _key;
@@ -88,7 +97,15 @@ internal sealed class RecordLines
         record.Value = _values is null ? record.Value : _values.Encode(record.Value);
         _keys?.RemoveHeaders(record.Headers);
         _values?.RemoveHeaders(record.Headers);
-        return true;
+    }
+
+    private void Begin(ParsedRecord record)
+    {
+        record.Clear();
+        foreach (var header in _headers)
+        {
+            record.Headers.Add(header);
+        }
     }
 
     // Files that were joined have a byte-order mark each, so any line may begin with one.

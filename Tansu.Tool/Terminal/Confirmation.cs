@@ -66,6 +66,33 @@ internal sealed class Confirmation(Consent consent, TextReader? answers, Command
         return !Warn(plan) || answers is null || await AskAsync(answers, cancellationToken);
     }
 
+    /// <summary>
+    /// For a command whose arguments do not show what it changes: always asks, even if the change can be undone. A
+    /// script needs `--execute`.
+    /// </summary>
+    public async Task<bool> RequireAsync(Func<Task<ChangePlan>> planAsync, CancellationToken cancellationToken)
+    {
+        if (consent.IsGiven)
+        {
+            return true;
+        }
+
+        var plan = await planAsync();
+        if (consent.IsWithheld)
+        {
+            Show(plan);
+            return false;
+        }
+
+        if (!Warn(plan))
+        {
+            output.Notice($"this will {plan.Action}");
+            Array.ForEach(plan.Notes, note => output.Notice($"  {note}"));
+        }
+
+        return await AskAsync(answers, cancellationToken);
+    }
+
     /// <summary>Names the losses of a plan on standard error. Returns whether there are any.</summary>
     public bool Warn(ChangePlan? plan)
     {

@@ -63,7 +63,10 @@ internal static class ValueText
     public static string Listed(string[] names) => string.Join(", ", names.Take(MostNamed))
         + (names.Length > MostNamed ? $" and {names.Length - MostNamed} more" : "");
 
+    /// <summary>Whether a text has `*` or `?`, which no topic's name has.</summary>
+    public static bool IsPattern(string text) => text.AsSpan().ContainsAny('*', '?');
+
     /// <summary>Whether a name fits a pattern with `*` and `?`, or contains a text without them.</summary>
     public static bool Fits(string pattern, string? name) =>
-        FileSystemName.MatchesSimpleExpression(pattern.AsSpan().ContainsAny('*', '?') ? pattern : $"*{pattern}*", name, ignoreCase: false);
+        FileSystemName.MatchesSimpleExpression(IsPattern(pattern) ? pattern : $"*{pattern}*", name, ignoreCase: false);
 }

@@ -9,6 +9,7 @@ let tests =
         Parsing.tests
         Output.tests
         Terminals.tests
+        Chores.tests
         ClientText.tests
         RecordText.tests
         SavedText.tests
@@ -37,6 +38,7 @@ let tests =
             Failures.tests
             SavedSecrets.tests
             DailyHabits.tests
+            Chores.againstBroker
             Cats.tests
             Tier.all Resends.tests
             Tier.all SchemaCats.tests

@@ -158,6 +158,7 @@ let private producing: ProduceTask = {
     ValueSubject = null
     IsRaw = false
     KeepsPartitions = false
+    WholeFile = null
     Lines = [| { First = 1L; Last = Int64.MaxValue } |]
     Compression = "none"
     Acks = -1
