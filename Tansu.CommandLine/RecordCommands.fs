@@ -175,7 +175,7 @@ module internal RecordCommands =
                 "The target topic, which must exist. [default: the original topic in each dead letter's headers]"
             flag "--from" "position" "Where to start, as for 'cat consume'. Alias: -o. [default: beginning]"
             flag "--until" "position" "Stop before this position. [default: the end offsets when the command starts]"
-            flag "--count" "records" "Resend at most this many records. Alias: -n."
+            flag "--count" "records" "Resend at most this many records, as 'cat consume' picks them. Alias: -n."
             partitions
             yield! filters
             flag "--readable" "" "Apply --key and --search to keys and values as 'cat consume --readable' prints them."

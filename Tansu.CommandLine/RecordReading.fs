@@ -292,8 +292,12 @@ module internal RecordReading =
     let private resend typed : ResendTask =
         let ranges = listed (all "--resume" typed) |> List.map resendRange
 
-        if (List.distinctBy _.SourcePartition ranges).Length < ranges.Length then
-            refuse "--resume lists a partition twice"
+        for one, next in
+            ranges
+            |> List.sortBy (fun range -> range.SourcePartition, range.StartOffset)
+            |> List.pairwise do
+            if one.SourcePartition = next.SourcePartition && next.StartOffset < one.EndOffset then
+                refuse $"--resume lists offset {next.StartOffset} of partition {next.SourcePartition} twice"
 
         {
             Selection = { consume typed with Topics = [| topic typed |] }

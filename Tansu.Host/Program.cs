@@ -115,8 +115,7 @@ switch (command)
     case Command.UseCluster { task: ClientTask.ProduceRecords or ClientTask.ConsumeRecords } cat:
         return await CatCommand.RunHereAsync(cat.settings, cat.task, version).ConfigureAwait(false);
     case Command.UseCluster { task: ClientTask.ResendRecords resend } cat:
-        return await Interruption.RunUntilStoppedAsync(stop => ResendCommand.RunAsync(
-            cat.settings, resend.Item, version, new(Console.Out, Console.Error, cat.settings.Json), stop));
+        return await ResendProcess.RunAsync(cat.settings, resend.Item, version).ConfigureAwait(false);
     case Command.UseCluster { task: ClientTask.Measure measure } perf:
         return await Interruption.RunUntilStoppedAsync(
             stop => PerfCommand.RunAsync(perf.settings, measure.Item, version, Console.Out, Console.Error, stop)).ConfigureAwait(false);

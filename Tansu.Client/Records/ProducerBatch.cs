@@ -36,6 +36,9 @@ internal sealed class ProducerBatch(CompressionCodec codec)
     /// <summary>The offset of the first record; -1 if the broker did not tell it.</summary>
     public long BaseOffset { get; set; } = -1;
 
+    /// <summary>The broker's last response for this batch; null without one.</summary>
+    public ProduceResponse.PartitionProduceResponse? Result { get; set; }
+
     /// <summary>The pending response to the last try. Its result is null with acks=0, which has no responses.</summary>
     public Task<ProduceResponse?> Answer { get; set; } = Task.FromResult<ProduceResponse?>(null);
 

@@ -327,6 +327,7 @@ internal sealed partial class RecordProducer : IAsyncDisposable
                 foreach (var partition in topic.PartitionResponses)
                 {
                     batch.BaseOffset = partition.BaseOffset;
+                    batch.Result = partition;
                     // A duplicate was already written by an earlier try.
                     return partition.ErrorCode is ErrorCode.None or ErrorCode.DuplicateSequenceNumber
                         ? null

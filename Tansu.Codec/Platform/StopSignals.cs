@@ -16,15 +16,21 @@ public sealed class StopSignals : IDisposable
 
     /// <summary>Begins to handle the signals.</summary>
     /// <param name="onSignal">Runs for each signal, and returns whether the process goes on.</param>
-    public StopSignals(Func<bool> onSignal)
+    /// <param name="onHangUp">If given, SIGHUP is handled too, unless `nohup` ignores it. This runs first.</param>
+    public StopSignals(Func<bool> onSignal, Action? onHangUp = null)
     {
-        PosixSignal[] signals = OperatingSystem.IsWindows()
+        PosixSignal[] signals = OperatingSystem.IsWindows() || onHangUp is not null
             ? [PosixSignal.SIGINT, PosixSignal.SIGTERM, PosixSignal.SIGHUP]
             : [PosixSignal.SIGINT, PosixSignal.SIGTERM];
         _registrations = Array.ConvertAll(signals, signal => PosixSignalRegistration.Create(signal, Handle));
 
         void Handle(PosixSignalContext context)
         {
+            if (context.Signal == PosixSignal.SIGHUP)
+            {
+                onHangUp?.Invoke();
+            }
+
             // Except after Ctrl+C, Windows ends the process when the handler returns. So wait for the program's exit.
             _holdsProcess |= OperatingSystem.IsWindows() && context.Signal != PosixSignal.SIGINT;
             context.Cancel = onSignal();

@@ -10,8 +10,6 @@ internal static class TopicWriter
     /// <summary>The default of <c>batch.size</c> in Kafka. A larger record gets a batch of its own.</summary>
     private const int BatchBytes = 16 * 1024;
 
-    private const uint Crc32Polynomial = 0xEDB88320;
-
     /// <summary>Returns when the broker has acknowledged all records. Each partition gets them in order.</summary>
     public static async Task WriteAsync(KafkaClient client, string topic, NewRecord[] records, DateTimeOffset now)
     {
@@ -64,18 +62,6 @@ internal static class TopicWriter
         bytes is null ? default(ReadOnlyMemory<byte>?) : bytes;
 
     /// <summary>Chooses by CRC-32 as librdkafka does, so that a key lies where the code under test writes it.</summary>
-    private static int PartitionOf(ReadOnlySpan<byte> key, int partitionCount)
-    {
-        var crc = uint.MaxValue;
-        foreach (var next in key)
-        {
-            crc ^= next;
-            for (var bit = 0; bit < 8; bit++)
-            {
-                crc = (crc >> 1) ^ ((crc & 1) * Crc32Polynomial);
-            }
-        }
-
-        return (int)(~crc % (uint)partitionCount);
-    }
+    private static int PartitionOf(ReadOnlySpan<byte> key, int partitionCount) =>
+        KeyHash.Librdkafka.PartitionOf(key, partitionCount);
 }

@@ -49,7 +49,11 @@ internal static class CatCommand
                 case ClientTask.ProduceRecords produce:
                     var encoders =
                         await RecordEncoder.OpenAsync(settings, produce.Item, cancellationToken).ConfigureAwait(false);
-                    var command = new ProduceCommand(client, produce.Item, input, errors) { Encoders = encoders };
+                    var command = new ProduceCommand(client, produce.Item, input, errors)
+                    {
+                        Encoders = encoders,
+                        FollowsTopicHash = true,
+                    };
                     return await command.RunAsync(cancellationToken).ConfigureAwait(false) ? 0 : 1;
                 case ClientTask.ConsumeRecords consume:
                     using (var registry = consume.Item.Decodes ? Registries.ClientOf(settings) : null)

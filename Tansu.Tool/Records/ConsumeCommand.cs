@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Runtime.CompilerServices;
 using Tansu.Client;
 using Tansu.Codec.Platform;
 using Tansu.Codec.Records;
@@ -21,6 +22,7 @@ internal sealed class ConsumeCommand(
     private readonly Dictionary<TopicPartition, long> _toCommit = [];
     private readonly Dictionary<TopicPartition, long> _passed = [];
     private readonly RecordFilter _filter = new(task, decoder);
+    private readonly StartNotes? _startNotes = task.From is StartPosition.FromOffset at ? new(at.offset, errors) : null;
     private bool _hasNotedSchema;
     private Dictionary<TopicPartition, long>? _ends;
     private RecordPrinter? _printer;
@@ -72,6 +74,7 @@ internal sealed class ConsumeCommand(
                 foreach (var (one, start) in starts)
                 {
                     _passed[one] = start;
+                    _startNotes?.Start(one, start);
                 }
 
                 await PrintAsync(new Dictionary<TopicPartition, long>(_passed), null, cancellationToken);
@@ -227,7 +230,10 @@ internal sealed class ConsumeCommand(
         var heldBack = task.IsReadCommitted ? new HeldBackRecords(client, partitions, task.Until) : null;
         var notes = heldBack is null ? [] : await heldBack.NotesAsync(cancellationToken);
         var lookedAt = Stopwatch.GetTimestamp();
-        _ends = task.Until.IsFromEnd ? null : await StartPositions.FindEndsAsync(client, partitions, task, cancellationToken);
+        var isInOrder = task is { Count: >= 0, Follows: false, Group: null } && partitions.Length > 1;
+        _ends = task.Until.IsFromEnd && !isInOrder
+            ? null
+            : await StartPositions.FindEndsAsync(client, partitions, task, cancellationToken);
         var options = new FetcherOptions
         {
             Until = _ends,
@@ -236,7 +242,10 @@ internal sealed class ConsumeCommand(
             OnNotice = notice => errors.WriteLine($"tansu: {notice}"),
         };
         var committedAt = Stopwatch.GetTimestamp();
-        await foreach (var fetched in new RecordFetcher(client, options, from).ReadAsync(cancellationToken))
+        var fetches = isInOrder
+            ? FetchInOrderAsync(options, from, cancellationToken)
+            : new RecordFetcher(client, options, from).ReadAsync(cancellationToken);
+        await foreach (var fetched in fetches)
         {
             using (fetched)
             {
@@ -285,7 +294,24 @@ internal sealed class ConsumeCommand(
         }
 
         // The notes come last, where the user looks for the missing records.
+        Array.ForEach(partitions, one => _startNotes?.End(one, _passed.GetValueOrDefault(one)));
         notes.ForEach(errors.WriteLine);
+    }
+
+    // Reads one partition after another, so that a count picks the same records in each run and in `cat resend`.
+    private async IAsyncEnumerable<FetchedBatches> FetchInOrderAsync(
+        FetcherOptions options,
+        IReadOnlyDictionary<TopicPartition, long> from,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        foreach (var partition in from.Keys.Order(TopicPartition.InOrder))
+        {
+            var start = new Dictionary<TopicPartition, long> { [partition] = from[partition] };
+            await foreach (var fetched in new RecordFetcher(client, options, start).ReadAsync(cancellationToken))
+            {
+                yield return fetched;
+            }
+        }
     }
 
     // Stops at a record whose schema must be fetched first, and returns that schema. The offset is then that record's.
@@ -310,6 +336,7 @@ internal sealed class ConsumeCommand(
                 }
 
                 HasRead = true;
+                _startNotes?.Read(batch.Partition, record.Offset);
                 NoteUndecoded(record);
                 if (!_filter.Accepts(batch.Partition, record))
                 {

@@ -21,10 +21,14 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     private readonly LineReport _report = new(task.Lines, errors) { FileName = WholeFile.NameOf(task) };
     private long _oldestOpen;
     private TopicLimits _limits = TopicLimits.Unknown;
+    private KeyPlacement? _keys;
     private int _inTurn;
 
     /// <summary>Encode the JSON of keys and of values; null for those that have no subject.</summary>
     public (RecordEncoder? Keys, RecordEncoder? Values) Encoders { get; init; }
+
+    /// <summary>Whether keys follow the hash of a compacted topic's records, instead of always Java's.</summary>
+    public bool FollowsTopicHash { get; init; }
 
     /// <summary>Called before each read of the input, which is one line at a terminal.</summary>
     public Action? Prompt { get; init; }
@@ -51,6 +55,11 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         }
 
         _limits = await TopicLimits.ReadAsync(client, task.Topic, cancellationToken);
+        if (FollowsTopicHash && _limits.IsCompacted && task.Partition < 0)
+        {
+            _keys = await KeyPlacement.SampleAsync(client, task.Topic, producer.PartitionCount, cancellationToken);
+        }
+
         var isWhole = false;
         KafkaClientException? failure = null;
         try
@@ -273,7 +282,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         {
             { Partition: >= 0 } when task.KeepsPartitions => record.Partition,
             _ when task.Partition >= 0 => task.Partition,
-            { Key: { } key } => Murmur2.PartitionOf(key.Span, partitionCount),
+            { Key: { } key } => PartitionOf(key.Span, partitionCount),
             // Records of one partition stay together, and so keep their order.
             { Partition: >= 0 } => record.Partition % partitionCount,
             _ => _inTurn % partitionCount,
@@ -285,6 +294,16 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         }
 
         return partition;
+    }
+
+    private int PartitionOf(ReadOnlySpan<byte> key, int partitionCount)
+    {
+        if (_keys?.Remark is { } remark)
+        {
+            _report.Note(remark);
+        }
+
+        return (_keys?.Hash ?? KeyHash.Java).PartitionOf(key, partitionCount);
     }
 
     private ProducerBatch Open(int partition)

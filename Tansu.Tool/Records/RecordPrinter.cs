@@ -44,7 +44,9 @@ internal sealed class RecordPrinter
         var start = _output.Length;
         if (_json is not null)
         {
-            PrintJson(_json, partition, record, isKeyJson: key is not null, isValueJson: value is not null);
+            WriteJson(_json, partition, record, isKeyJson: key is not null, isValueJson: value is not null);
+            _json.Flush();
+            _json.Reset();
             _output.EscapeFrom(start);
             _output.Add((byte)'\n');
         }
@@ -181,8 +183,13 @@ internal sealed class RecordPrinter
 
     private void PrintBytes(ReadOnlyMemory<byte>? bytes) => _output.Add(bytes is { } some ? some.Span : _null);
 
-    private static void PrintJson(
-        Utf8JsonWriter json, TopicPartition partition, in Record record, bool isKeyJson, bool isValueJson)
+    /// <summary>Writes a record as the object that `tansu cat produce --json` reads.</summary>
+    public static void WriteJson(
+        Utf8JsonWriter json,
+        TopicPartition partition,
+        in Record record,
+        bool isKeyJson = false,
+        bool isValueJson = false)
     {
         json.WriteStartObject();
         json.WriteString("topic"u8, partition.Topic);
@@ -202,8 +209,6 @@ internal sealed class RecordPrinter
 
         json.WriteEndArray();
         json.WriteEndObject();
-        json.Flush();
-        json.Reset();
     }
 
     // Write text as it is, so that people can read it, and other bytes as Base64, so that they are not lost.

@@ -11,6 +11,9 @@ internal sealed record TopicLimits(int MaxMessageBytes, long? RetentionMs)
     /// <summary>The limits for a producer that may not read configurations. Only the broker checks sizes.</summary>
     public static TopicLimits Unknown { get; } = new(int.MaxValue, null);
 
+    /// <summary>Whether the topic is known to be compacted.</summary>
+    public bool IsCompacted { get; private init; }
+
     /// <summary>Reads a topic's limits.</summary>
     public static async Task<TopicLimits> ReadAsync(KafkaClient client, string topic, CancellationToken token)
     {
@@ -22,7 +25,10 @@ internal sealed record TopicLimits(int MaxMessageBytes, long? RetentionMs)
                 && ValueOf("message.timestamp.type") != "LogAppendTime";
             return new(
                 int.TryParse(ValueOf("max.message.bytes"), out var bytes) ? bytes : int.MaxValue,
-                expires && long.TryParse(ValueOf("retention.ms"), out var ms) && ms >= 0 ? ms : long.MaxValue);
+                expires && long.TryParse(ValueOf("retention.ms"), out var ms) && ms >= 0 ? ms : long.MaxValue)
+            {
+                IsCompacted = ValueOf("cleanup.policy")?.Contains("compact", StringComparison.Ordinal) == true,
+            };
         }
         catch (KafkaClientException)
         {

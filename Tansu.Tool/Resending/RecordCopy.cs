@@ -7,10 +7,9 @@ namespace Tansu.Tool.Resending;
 /// <summary>A record to resend, with its own copy of the bytes.</summary>
 internal sealed class RecordCopy
 {
-    private readonly int _sourcePartition;
     private readonly int? _originalPartition;
 
-    /// <summary>Copies a record.</summary>
+    /// <summary>Copies a record. A dead letter that has only headers is rejected from the start.</summary>
     /// <param name="source">The partition that has the record.</param>
     /// <param name="record">The record as it is stored.</param>
     /// <param name="codec">The compression of the record's batch, without which the record may be too large.</param>
@@ -18,26 +17,46 @@ internal sealed class RecordCopy
     /// <exception cref="KafkaClientException">The record has no target.</exception>
     public RecordCopy(TopicPartition source, in Record record, CompressionCodec codec, string? target)
     {
-        var origin = DeadLetterHeaders.OriginOf(record);
-        Topic = target ?? origin.Topic ?? throw new KafkaClientException(new KafkaError(
+        Origin = DeadLetterHeaders.OriginOf(record);
+        if (Origin is not null && record is { Key: null, Value: null })
+        {
+            Rejection = "the dead letter has only headers, and would be resent as an empty record"
+                + (Origin is { Topic: { } topic, Partition: { } partition, Offset: { } offset }
+                    ? $"; its original is at offset {offset} of {topic}:{partition}"
+                    : "");
+        }
+
+        Topic = target ?? Origin?.Topic ?? (IsRejected ? "" : throw new KafkaClientException(new KafkaError(
             Tansu.Codec.ErrorCode.InvalidTopicException,
             $"the record at offset {record.Offset} of partition {source.Partition} has no header with its original "
-            + "topic: specify the target topic with --to"));
-        _sourcePartition = source.Partition;
-        _originalPartition = Topic == source.Topic ? source.Partition : Topic == origin.Topic ? origin.Partition : null;
+            + "topic: specify the target topic with --to")));
+        Target = new(Topic, -1);
+        SourcePartition = source.Partition;
+        _originalPartition = Topic == source.Topic ? source.Partition
+            : Topic == Origin?.Topic ? Origin.Partition
+            : null;
         Offset = record.Offset;
         Codec = codec;
         Key = CopyOf(record.Key);
         Value = CopyOf(record.Value);
-        Headers = Array.ConvertAll(
-            record.Headers.ToArray(), static one => new RecordHeader(one.Key.ToArray(), CopyOf(one.Value)));
+        Headers =
+        [
+            .. from header in record.Headers.ToArray()
+               where !DeadLetterHeaders.IsRetryState(header)
+               select new RecordHeader(header.Key.ToArray(), CopyOf(header.Value)),
+        ];
     }
 
     /// <summary>The topic that gets the record.</summary>
     public string Topic { get; }
 
+    public int SourcePartition { get; }
+
     /// <summary>The record's offset in its source.</summary>
     public long Offset { get; }
+
+    /// <summary>The place of the failed record; null unless this is a dead letter.</summary>
+    public LetterOrigin? Origin { get; }
 
     public CompressionCodec Codec { get; }
 
@@ -47,14 +66,25 @@ internal sealed class RecordCopy
 
     public RecordHeader[] Headers { get; }
 
+    /// <summary>The partition that gets the record, once its step has begun.</summary>
+    public TopicPartition Target { get; set; }
+
+    /// <summary>Whether a broker has acknowledged the record.</summary>
+    public bool IsSent { get; set; }
+
+    /// <summary>The reason why this very record cannot be sent; null if none is known.</summary>
+    public string? Rejection { get; set; }
+
+    public bool IsRejected => Rejection is not null;
+
     /// <summary>An upper limit for the record's size in a batch.</summary>
     public long MostBytes => RecordBatchBuilder.MostBytesOf(Key?.Length ?? 0, Value?.Length ?? 0, Headers);
 
-    /// <summary>Prefers the original partition to the key's hash, because clients differ in their hashes.</summary>
-    public int PartitionAmong(int count) =>
-        _originalPartition is >= 0 and { } original && original < count ? original
-        : Key is { } key ? Murmur2.PartitionOf(key.Span, count)
-        : _sourcePartition % count;
+    /// <summary>Returns the record's target partition; null if only the hash of its key can choose one.</summary>
+    public int? PartitionAmong(int count) =>
+        _originalPartition is { } original && original < count ? original
+        : Key is null ? SourcePartition % count
+        : null;
 
     // A null array would convert to empty bytes instead of null.
     private static ReadOnlyMemory<byte>? CopyOf(ReadOnlyMemory<byte>? field) =>

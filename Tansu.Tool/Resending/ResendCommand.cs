@@ -3,6 +3,7 @@ using Tansu.Client;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Tool.Connecting;
+using Tansu.Tool.Records;
 using Tansu.Tool.Schemas;
 using Tansu.Tool.Terminal;
 using static Tansu.Tool.Terminal.ValueText;
@@ -10,36 +11,37 @@ using static Tansu.Tool.Terminal.ValueText;
 namespace Tansu.Tool.Resending;
 
 /// <summary>Runs `tansu cat resend`: reads the records once for the preview, and again to send them.</summary>
-internal sealed class ResendCommand : IAsyncDisposable
+internal sealed class ResendCommand(ResendTask task, ResendSource source, Resender resender, CommandOutput output)
 {
     private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(2);
 
-    private readonly KafkaClient _client;
-    private readonly ResendSource _source;
-    private readonly CommandOutput _output;
-    private readonly Resender _resender;
-    private readonly Dictionary<string, RecordProducer> _producers = [];
     private readonly Stopwatch _sinceProgress = Stopwatch.StartNew();
+    private readonly Originals _originals = new();
 
     /// <summary>The offsets that have not been sent, from each partition's first match to its last.</summary>
-    private readonly List<ResendRange> _remaining = [];
+    private UnsentOffsets _remaining = new([]);
+
+    /// <summary>The same without the rejected records.</summary>
+    private UnsentOffsets _others = new([]);
 
     private long _planned;
 
-    private ResendCommand(KafkaClient client, ResendSource source, CommandOutput output)
-    {
-        _client = client;
-        _source = source;
-        _output = output;
-        _resender = new(client, WriteAsync);
-    }
-
-    private string Remaining => string.Join(
-        ',', _remaining.Select(static one => $"{one.SourcePartition}:{one.StartOffset}-{one.EndOffset - 1}"));
+    private string ThemOrIt => resender.RejectedCount == 1 ? "it" : "them";
 
     /// <summary>Runs the task. The exit code is 1 if it fails or is interrupted.</summary>
+    /// <param name="settings">The cluster's addresses.</param>
+    /// <param name="task">The records and their target.</param>
+    /// <param name="version">The version that the client reports to brokers.</param>
+    /// <param name="output">Gets the preview, the result and the failures.</param>
+    /// <param name="onUnfinished">Gets the way to continue, before anything about it is printed.</param>
+    /// <param name="stop">Interrupts the command after its current step.</param>
     public static async Task<int> RunAsync(
-        ClientSettings settings, ResendTask task, string version, CommandOutput output, CancellationToken stop)
+        ClientSettings settings,
+        ResendTask task,
+        string version,
+        CommandOutput output,
+        Action<string> onUnfinished,
+        CancellationToken stop)
     {
         try
         {
@@ -48,14 +50,18 @@ internal sealed class ResendCommand : IAsyncDisposable
             var decoder = registry is null
                 ? null
                 : new RecordDecoder(registry, new(client), task.Selection.IsReadable, TextWriter.Null);
-            await using var command = new ResendCommand(client, new(client, task, decoder, output), output);
-            await command.PreviewAsync(task.Selection.Count < 0 ? long.MaxValue : task.Selection.Count, stop);
-            if (settings.Consent.IsGiven)
+            await using var writer = new ResendWriter(client);
+            var resender = new Resender(
+                client, writer.WriteAsync, (topic, count) => KeyPlacement.SampleAsync(client, topic, count, stop));
+            var command = new ResendCommand(task, new(client, task, decoder, output), resender, output);
+            await command.PreviewAsync(stop);
+            var executes = settings.Consent.IsGiven && !output.HasFailed;
+            if (executes)
             {
-                await command.SendAsync(stop);
+                command.ReportEnd(await command.SendAsync(stop), onUnfinished);
             }
 
-            command.Summarize(settings.Consent.IsGiven);
+            command.Summarize(executes);
         }
         catch (Exception failure) when (ReasonOf(failure) is { } reason)
         {
@@ -65,14 +71,6 @@ internal sealed class ResendCommand : IAsyncDisposable
         return output.HasFailed ? 1 : 0;
     }
 
-    public async ValueTask DisposeAsync()
-    {
-        foreach (var producer in _producers.Values)
-        {
-            await producer.DisposeAsync();
-        }
-    }
-
     private static string? ReasonOf(Exception failure) => failure switch
     {
         KafkaClientException or RecordFormatException => failure.Message.TrimEnd('.'),
@@ -80,120 +78,192 @@ internal sealed class ResendCommand : IAsyncDisposable
         _ => null,
     };
 
-    private async Task PreviewAsync(long count, CancellationToken stop)
+    private async Task PreviewAsync(CancellationToken stop)
     {
+        var count = task.Selection.Count < 0 ? long.MaxValue : task.Selection.Count;
         var table = new TextTable("PARTITION", "FIRST OFFSET", "LAST OFFSET", "RECORDS");
-        foreach (var range in (await _source.FindRangesAsync(stop)).TakeWhile(_ => _planned < count))
+        var found = await source.FindRangesAsync(stop);
+        _remaining = new(found);
+        _others = new(found);
+        foreach (var ranges in found.GroupBy(static range => range.SourcePartition))
         {
             var before = _planned;
-            ResendRange? matched = null;
-            await foreach (var piece in _source.ReadAsync(range, count - _planned, stop))
+            var (first, end) = await PlanAsync([.. ranges], count - _planned, stop);
+            foreach (var offsets in (UnsentOffsets[])[_remaining, _others])
             {
-                await _resender.PlanAsync(piece, stop);
-                _planned += piece.Count;
-                ShowProgress($"reading partition {range.SourcePartition}: {RecordCount(_planned)} found");
-                if (piece.Count > 0)
-                {
-                    matched = new(range.SourcePartition, matched?.StartOffset ?? piece[0].Offset, piece[^1].Offset + 1);
-                }
+                offsets.Remove(ranges.Key, end, long.MaxValue);
+                offsets.Remove(ranges.Key, 0, first);
             }
 
-            if (matched is { SourcePartition: var partition, StartOffset: var first, EndOffset: var end })
+            if (_planned > before)
             {
-                _remaining.Add(matched);
-                table.Add(Number(partition), Number(first), Number(end - 1), Number(_planned - before));
+                table.Add(Number(ranges.Key), Number(first), Number(end - 1), Number(_planned - before));
             }
         }
 
-        _output.Table(table);
-        foreach (var target in _resender.Targets)
+        output.Table(table);
+        foreach (var target in resender.Targets)
         {
-            _output.Line($"{RecordCount(target.Planned)} for topic {target.Topic}");
+            output.Line($"{RecordCount(target.Planned)} for topic {target.Topic}");
+            if (target.Keys?.Remark is { } remark)
+            {
+                output.Notice($"topic {target.Topic}: {remark}");
+            }
+        }
+
+        ReportEmptyLetters();
+    }
+
+    // Returns the offset of the partition's first match, and the one after its last.
+    private async Task<(long First, long End)> PlanAsync(ResendRange[] ranges, long count, CancellationToken stop)
+    {
+        long? first = null;
+        var end = 0L;
+        await foreach (var piece in source.PreviewAsync(ranges, count, stop))
+        {
+            await resender.PlanAsync(piece, stop);
+            _others.Remove(piece, static record => record.IsRejected);
+            piece.FindAll(static record => record.IsRejected).ForEach(record => _originals.Add(record.Origin));
+            _planned += piece.Count;
+            ShowProgress($"reading partition {ranges[0].SourcePartition}: {RecordCount(_planned)} found");
+            if (piece.Count > 0)
+            {
+                first ??= piece[0].Offset;
+                end = piece[^1].Offset + 1;
+            }
+        }
+
+        return (first ?? 0, end);
+    }
+
+    private void ReportEmptyLetters()
+    {
+        resender.ReportRejections(output);
+        if (resender.RejectedCount > 0 && resender.RejectedCount < _planned)
+        {
+            output.Notice($"to skip {ThemOrIt}, rerun with --resume {_others}");
+        }
+
+        foreach (var command in _originals.Commands(task.TargetTopic))
+        {
+            output.Notice($"to resend originals instead, preview them with: {command}");
         }
     }
 
-    private async Task SendAsync(CancellationToken stop)
+    // Returns the reason for a failure other than rejected records; null if there is none.
+    private async Task<string?> SendAsync(CancellationToken stop)
     {
         try
         {
-            while (_remaining is [var range, ..])
+            foreach (var ranges in _remaining.ByPartition())
             {
-                await foreach (var piece in _source.ReadAsync(range, long.MaxValue, stop))
+                await foreach (var piece in source.ReadAsync(ranges, stop))
                 {
-                    for (var unsent = new Queue<RecordCopy>(piece); unsent.Count > 0;)
+                    if (piece.Count > 0 && !await SendAsync(piece, stop))
                     {
-                        stop.ThrowIfCancellationRequested();
-                        var next = await _resender.SendStepAsync(unsent);
-                        _remaining[0] = new(range.SourcePartition, next, range.EndOffset);
-                        ShowProgress($"{_resender.Resent} of {RecordCount(_planned)} resent; "
-                            + $"partition {range.SourcePartition} is at offset {next}");
+                        return null;
                     }
                 }
 
-                _remaining.RemoveAt(0);
+                _remaining.Remove(ranges[0].SourcePartition, 0, long.MaxValue);
             }
+
+            return null;
         }
         catch (Exception failure) when (ReasonOf(failure) is { } reason)
         {
-            _remaining.RemoveAll(static range => range.StartOffset >= range.EndOffset);
-            if (_remaining.Count > 0)
-            {
-                var repeats = _resender.PossibleDuplicates;
-                _output.Fail(reason);
-                _output.Notice($"to continue{(repeats > 0 ? $", which may repeat {RecordCount(repeats)}" : "")}, "
-                    + $"rerun with --resume {Remaining}");
-            }
+            return _remaining.Ranges.Count > 0 ? reason : null;
         }
     }
 
-    // Ignore a stop: only a step that has ended leaves an exact offset from which to resume.
-    private async Task WriteAsync(string topic, ProducerBatch[] batches)
+    // Returns false if a record was rejected.
+    private async Task<bool> SendAsync(List<RecordCopy> piece, CancellationToken stop)
     {
-        if (!_producers.TryGetValue(topic, out var producer))
-        {
-            var options = new ProducerOptions { Topic = topic };
-            producer = await RecordProducer.OpenAsync(_client, options, static _ => { }, CancellationToken.None);
-            _producers.Add(topic, producer);
-        }
-
+        var partition = piece[0].SourcePartition;
+        _remaining.Remove(partition, 0, piece[0].Offset);
         try
         {
-            foreach (var batch in batches)
+            for (var unsent = new Queue<RecordCopy>(piece); unsent.Count > 0 && resender.RejectedCount == 0;)
             {
-                await producer.SendAsync(batch, CancellationToken.None);
+                stop.ThrowIfCancellationRequested();
+                ShowProgress($"{resender.Resent} of {RecordCount(_planned)} resent; "
+                    + $"partition {partition} is at offset {unsent.Peek().Offset}");
+                await resender.SendStepAsync(unsent);
             }
+
+            return resender.RejectedCount == 0;
         }
-        catch (KafkaClientException) when (producer.Failure is not null)
+        finally
         {
-            // Report the failure below, when the outcome of the other batches is known.
+            _remaining.Remove(piece, static record => record.IsSent);
+            _others = new(_remaining.Ranges);
+            _others.Remove(piece, static record => record.IsRejected);
+        }
+    }
+
+    private void ReportEnd(string? failure, Action<string> onUnfinished)
+    {
+        if (_remaining.Ranges.Count == 0)
+        {
+            if (resender.Resent < _planned)
+            {
+                output.Fail($"{RecordCount(_planned - resender.Resent)} of the preview no longer existed");
+            }
+
+            return;
         }
 
-        await producer.FlushAsync(CancellationToken.None);
-        if (producer.Failure is { } failure)
+        var repeats = resender.PossibleDuplicates;
+        var caveat = repeats > 0 ? $", which may repeat {RecordCount(repeats)}" : "";
+        string[] advice = resender.RejectedCount == 0
+            ? [$"to continue{caveat}, rerun with --resume {_remaining}"]
+            :
+            [
+                _others.Ranges.Count == 0
+                    ? "all other records were resent"
+                    : $"to skip {ThemOrIt}{caveat}, rerun with --resume {_others}",
+                $"to retry {ThemOrIt} after a fix{caveat}, rerun with --resume {_remaining}",
+            ];
+        onUnfinished(string.Join("; ", advice));
+        resender.ReportRejections(output);
+        if (failure is not null)
         {
-            throw new KafkaClientException($"writing to topic {topic} failed: {failure.Message}", isRetriable: false);
+            output.Fail(failure);
         }
+
+        Array.ForEach(advice, output.Notice);
     }
 
     private void Summarize(bool isExecuted)
     {
-        _output.Line(_planned == 0 ? "No record matches."
-            : isExecuted ? $"{_resender.Resent} of {RecordCount(_planned)} resent"
+        output.Line(_planned == 0 ? "No record matches."
+            : isExecuted ? $"{resender.Resent} of {RecordCount(_planned)} resent"
+            : output.HasFailed ? "Nothing was resent."
             : "Nothing was resent. To apply, rerun with --execute.");
-        _output.Document(json =>
+        output.Document(json =>
         {
             json.WriteBoolean("executed", isExecuted);
-            _resender.WriteJson(json);
-            json.WriteString("remaining", Remaining);
+            resender.WriteJson(json);
+            json.WriteString("remaining", _remaining.ToString());
+            json.WriteString("remainingWithoutRejected", $"{(resender.RejectedCount > 0 ? _others : _remaining)}");
         });
     }
 
     private void ShowProgress(string text)
     {
-        if (_sinceProgress.Elapsed >= ProgressInterval)
+        if (_sinceProgress.Elapsed < ProgressInterval)
         {
-            _sinceProgress.Restart();
-            _output.Notice(text);
+            return;
+        }
+
+        _sinceProgress.Restart();
+        try
+        {
+            output.Notice(text);
+        }
+        catch (IOException)
+        {
+            // The terminal has closed. Its SIGHUP stops the command with a resume point.
         }
     }
 }

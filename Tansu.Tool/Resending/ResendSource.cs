@@ -15,38 +15,64 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
 
     private readonly RecordFilter _filter = new(task.Selection, decoder);
 
-    /// <summary>Finds the offsets to read. Records that arrive later lie outside them.</summary>
+    /// <summary>Finds the offsets to read, in order. Records that arrive later lie outside them.</summary>
     public async Task<ResendRange[]> FindRangesAsync(CancellationToken token)
     {
         var selection = task.Selection;
-        var remaining = task.Remaining.ToDictionary(static range => range.SourcePartition);
-        var partitions = await new TypedNames(client, TextWriter.Null)
-            .PartitionsAsync(selection.Topics, remaining.Count > 0 ? [.. remaining.Keys] : selection.Partitions, token);
+        var remaining = task.Remaining.ToLookup(static range => range.SourcePartition);
+        var wanted = remaining.Count > 0 ? [.. remaining.Select(static one => one.Key)] : selection.Partitions;
+        var partitions = await new TypedNames(client, TextWriter.Null).PartitionsAsync(selection.Topics, wanted, token);
         var starts = await StartPositions.FindAsync(client, partitions, selection.From, token);
         var ends = await StartPositions.FindEndsAsync(client, partitions, selection, token);
         (await new HeldBackRecords(client, [.. partitions], selection.Until).NotesAsync(token)).ForEach(output.Notice);
         return
         [
-            .. partitions.Order(TopicPartition.InOrder).Select(one => remaining.TryGetValue(one.Partition, out var left)
-                ? new ResendRange(one.Partition, left.StartOffset, Math.Min(left.EndOffset, ends[one]))
-                : new ResendRange(one.Partition, starts[one], ends[one])),
+            .. from one in partitions.Order(TopicPartition.InOrder)
+               from range in remaining[one.Partition].DefaultIfEmpty(new(one.Partition, starts[one], ends[one]))
+               orderby one.Partition, range.StartOffset
+               select new ResendRange(one.Partition, range.StartOffset, Math.Min(range.EndOffset, ends[one])),
         ];
     }
 
-    /// <summary>Returns up to <paramref name="count"/> selected records in pieces, which may be empty.</summary>
-    /// <exception cref="KafkaClientException">The range cannot be read, or a record has no target.</exception>
-    public async IAsyncEnumerable<List<RecordCopy>> ReadAsync(
-        ResendRange range, long count, [EnumeratorCancellation] CancellationToken token)
+    /// <summary>Reads up to <paramref name="count"/> records, and checks that `--from OFFSET` has a record.</summary>
+    /// <exception cref="KafkaClientException">That offset is missing, or reading has failed.</exception>
+    public async IAsyncEnumerable<List<RecordCopy>> PreviewAsync(
+        ResendRange[] ranges, long count, [EnumeratorCancellation] CancellationToken token)
     {
-        var partition = new TopicPartition(task.Selection.Topics[0], range.SourcePartition);
-        var options = new FetcherOptions
+        if (count == 0)
         {
-            Until = new Dictionary<TopicPartition, long> { [partition] = range.EndOffset },
-            MaxPartitionBytes = PieceBytes,
-            OnNotice = output.Notice,
-        };
-        var from = new Dictionary<TopicPartition, long> { [partition] = range.StartOffset };
-        await foreach (var fetched in new RecordFetcher(client, options, from).ReadAsync(token))
+            yield break;
+        }
+
+        if (task is { Remaining: [], Selection.From: StartPosition.FromOffset from }
+            && await ExplainMissingAsync(ranges[0], from.offset, token) is { } missing)
+        {
+            // With a count, a later record would take the place of the missing one.
+            if (task.Selection.Count >= 0)
+            {
+                throw new KafkaClientException(missing, isRetriable: false);
+            }
+
+            output.Notice(missing);
+        }
+
+        await foreach (var piece in ReadAsync(ranges, count, token))
+        {
+            yield return piece;
+        }
+    }
+
+    /// <summary>Returns the selected records in one partition's ranges, in pieces that may be empty.</summary>
+    /// <exception cref="KafkaClientException">The ranges cannot be read, or a record has no target.</exception>
+    public IAsyncEnumerable<List<RecordCopy>> ReadAsync(ResendRange[] ranges, CancellationToken token) =>
+        ReadAsync(ranges, long.MaxValue, token);
+
+    private async IAsyncEnumerable<List<RecordCopy>> ReadAsync(
+        ResendRange[] ranges, long count, [EnumeratorCancellation] CancellationToken token)
+    {
+        var unread = new Queue<ResendRange>(ranges);
+        var span = new ResendRange(ranges[0].SourcePartition, ranges[0].StartOffset, ranges[^1].EndOffset);
+        await foreach (var fetched in FetchAsync(span, token))
         {
             using var _ = fetched;
             var piece = new List<RecordCopy>();
@@ -54,11 +80,12 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
             foreach (var batch in fetched.Batches)
             {
                 using var reader = new RecordReader(batch.Bytes);
-                foreach (var record in Within(reader, batch.FromOffset, range.EndOffset))
+                foreach (var record in Within(reader, batch.FromOffset, span.EndOffset))
                 {
-                    if (count > 0 && await AcceptsAsync(partition, record, token))
+                    if (count > 0 && Covers(unread, record.Offset)
+                        && await AcceptsAsync(batch.Partition, record, token))
                     {
-                        piece.Add(new(partition, record, batch.Header.Codec, task.TargetTopic));
+                        piece.Add(new(batch.Partition, record, batch.Header.Codec, task.TargetTopic));
                         bytes += piece[^1].MostBytes;
                         count--;
                     }
@@ -78,6 +105,55 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
                 yield break;
             }
         }
+    }
+
+    private IAsyncEnumerable<FetchedBatches> FetchAsync(ResendRange range, CancellationToken token)
+    {
+        var partition = new TopicPartition(task.Selection.Topics[0], range.SourcePartition);
+        var options = new FetcherOptions
+        {
+            Until = new Dictionary<TopicPartition, long> { [partition] = range.EndOffset },
+            MaxPartitionBytes = PieceBytes,
+            OnNotice = output.Notice,
+        };
+        var from = new Dictionary<TopicPartition, long> { [partition] = range.StartOffset };
+        return new RecordFetcher(client, options, from).ReadAsync(token);
+    }
+
+    // Returns null if the offset has a record, or has not been written yet.
+    private async Task<string?> ExplainMissingAsync(ResendRange range, long offset, CancellationToken token)
+    {
+        var partition = new TopicPartition(task.Selection.Topics[0], range.SourcePartition);
+        if (range.StartOffset > offset)
+        {
+            return MissingOffsets.Deleted(partition, offset, range.StartOffset);
+        }
+
+        await foreach (var fetched in FetchAsync(range, token))
+        {
+            using var _ = fetched;
+            foreach (var batch in fetched.Batches)
+            {
+                using var reader = new RecordReader(batch.Bytes);
+                if (Within(reader, batch.FromOffset, range.EndOffset) is [var first, ..])
+                {
+                    return first.Offset == offset ? null : MissingOffsets.Gap(partition, offset, first.Offset);
+                }
+            }
+        }
+
+        return offset < range.EndOffset ? MissingOffsets.Gap(partition, offset, null) : null;
+    }
+
+    // Offsets only rise, so the ranges before this one are dropped.
+    private static bool Covers(Queue<ResendRange> ranges, long offset)
+    {
+        while (ranges.Peek().EndOffset <= offset)
+        {
+            ranges.Dequeue();
+        }
+
+        return ranges.Peek().StartOffset <= offset;
     }
 
     private static List<Record> Within(RecordReader reader, long from, long end)

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec;
+using Tansu.Codec.Records;
 using Tansu.Tool.Records;
 using Tansu.Tool.Terminal;
 
@@ -10,39 +11,56 @@ namespace Tansu.Tool.Resending;
 /// <exception cref="KafkaClientException">Any batch has failed.</exception>
 internal delegate Task BatchWriter(string topic, ProducerBatch[] batches);
 
+/// <summary>Finds out how a topic's keys are placed.</summary>
+internal delegate Task<KeyPlacement> KeySampler(string topic, int partitionCount);
+
 /// <summary>A topic that gets records, and their numbers.</summary>
 internal sealed record ResendTarget(string Topic, int PartitionCount, int BatchBytes)
 {
     public long Planned { get; set; }
 
     public long Resent { get; set; }
+
+    /// <summary>The placement of the topic's keys; null while no record needs it.</summary>
+    public KeyPlacement? Keys { get; set; }
 }
 
 /// <summary>
-/// Resends records for the command line and the console. A step is acknowledged before the next one begins, so a single
-/// offset says how far a source partition has got.
+/// Resends records for the command line and the console. A step is acknowledged before the next one begins, so only
+/// the last step can leave gaps between the sent records.
 /// </summary>
-internal sealed class Resender(KafkaClient client, BatchWriter write)
+internal sealed class Resender(KafkaClient client, BatchWriter write, KeySampler sample)
 {
     /// <summary>Half of the default `max.message.bytes`.</summary>
     private const int MaxBatchBytes = 512 * 1024;
 
+    /// <summary>The gaps of a step must fit on a command line.</summary>
+    private const int MaxStepRecords = 5000;
+
+    private const int MaxReportedRejections = 4;
+
     private readonly SortedDictionary<string, ResendTarget> _targets = new(StringComparer.Ordinal);
+    private readonly List<(int Partition, long Offset, string Reason)> _rejected = [];
 
     public IEnumerable<ResendTarget> Targets => _targets.Values;
 
     /// <summary>The number of acknowledged records.</summary>
     public long Resent => Targets.Sum(static target => target.Resent);
 
-    /// <summary>The records of a failed step that were or may have been written. A retry writes them again.</summary>
+    /// <summary>The records of a failed step that may have been written. A retry writes them again.</summary>
     public long PossibleDuplicates { get; private set; }
+
+    /// <summary>The number of records that cannot be sent. The caller stops if there are any.</summary>
+    public int RejectedCount => _rejected.Count;
 
     /// <summary>Counts records for the preview, and checks that their targets exist. No topic is created.</summary>
     /// <exception cref="KafkaClientException">A target does not exist, or the user may not see it.</exception>
-    public async Task PlanAsync(IEnumerable<RecordCopy> records, CancellationToken cancellationToken)
+    public async Task PlanAsync(IReadOnlyList<RecordCopy> records, CancellationToken cancellationToken)
     {
-        foreach (var topic in records.Select(static record => record.Topic))
+        KeepRejections(records);
+        foreach (var record in records.Where(static record => !record.IsRejected))
         {
+            var topic = record.Topic;
             if (!_targets.TryGetValue(topic, out var target))
             {
                 var all = await new TypedNames(client, TextWriter.Null).PartitionsAsync([topic], [], cancellationToken);
@@ -51,38 +69,44 @@ internal sealed class Resender(KafkaClient client, BatchWriter write)
                 _targets.Add(topic, target);
             }
 
+            if (record.PartitionAmong(target.PartitionCount) is null)
+            {
+                target.Keys ??= await sample(topic, target.PartitionCount);
+            }
+
             target.Planned++;
         }
     }
 
-    /// <summary>Sends as many planned records as fit one batch per partition, and takes them off the queue.</summary>
-    /// <returns>The source offset after the last of them.</returns>
+    /// <summary>Takes as many planned records off the queue as fit one batch per partition, and sends them.</summary>
     /// <exception cref="KafkaClientException">The step has failed, perhaps in part.</exception>
-    public async Task<long> SendStepAsync(Queue<RecordCopy> records)
+    public async Task SendStepAsync(Queue<RecordCopy> unsent)
     {
-        var batches = new Dictionary<TopicPartition, ProducerBatch>();
-        var next = Fill(batches, records);
+        var records = TakeStep(unsent);
+        var step = new ResendStep(records, write, client.Options.TimeProvider);
         try
         {
-            foreach (var ofTopic in batches.GroupBy(static one => one.Key.Topic, static one => one.Value))
-            {
-                await write(ofTopic.Key, [.. ofTopic]);
-            }
-
-            return next;
-        }
-        catch (KafkaClientException)
-        {
-            PossibleDuplicates = batches.Values.Sum(
-                static batch => batch.IsLost && !batch.IsInDoubt ? 0 : batch.Writer.RecordCount);
-            throw;
+            await step.RunAsync();
         }
         finally
         {
-            foreach (var (partition, batch) in batches.Where(static one => !one.Value.IsLost))
-            {
-                _targets[partition.Topic].Resent += batch.Writer.RecordCount;
-            }
+            PossibleDuplicates = step.InDoubt;
+            KeepRejections(records);
+            records.ForEach(record => _targets[record.Topic].Resent += record.IsSent ? 1 : 0);
+        }
+    }
+
+    /// <summary>Reports the first rejected records as failures.</summary>
+    public void ReportRejections(CommandOutput output)
+    {
+        foreach (var (partition, offset, reason) in _rejected.Take(MaxReportedRejections))
+        {
+            output.Fail($"offset {offset} of partition {partition} cannot be resent: {reason}");
+        }
+
+        if (_rejected.Count > MaxReportedRejections)
+        {
+            output.Fail($"in all, {_rejected.Count} records cannot be resent");
         }
     }
 
@@ -96,31 +120,38 @@ internal sealed class Resender(KafkaClient client, BatchWriter write)
             json.WriteString("topic", target.Topic);
             json.WriteNumber("records", target.Planned);
         });
+        json.WriteObjects("rejected", _rejected, one =>
+        {
+            json.WriteNumber("partition", one.Partition);
+            json.WriteNumber("offset", one.Offset);
+            json.WriteString("reason", one.Reason);
+        });
     }
 
-    private long Fill(Dictionary<TopicPartition, ProducerBatch> batches, Queue<RecordCopy> records)
+    private void KeepRejections(IEnumerable<RecordCopy> records) => _rejected.AddRange(
+        from one in records where one.IsRejected select (one.SourcePartition, one.Offset, one.Rejection!));
+
+    private List<RecordCopy> TakeStep(Queue<RecordCopy> unsent)
     {
-        var nowMs = client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
-        var next = records.Peek().Offset;
-        while (records.TryPeek(out var record))
+        var records = new List<RecordCopy>();
+        var sizes = new Dictionary<TopicPartition, long>();
+        while (records.Count < MaxStepRecords && unsent.TryPeek(out var record))
         {
             var target = _targets.GetValueOrDefault(record.Topic) ?? throw new KafkaClientException(
                 new KafkaError(ErrorCode.InvalidTopicException, $"topic {record.Topic} was not in the preview"));
-            var partition = new TopicPartition(target.Topic, record.PartitionAmong(target.PartitionCount));
-            if (!batches.TryGetValue(partition, out var batch))
-            {
-                batch = new ProducerBatch(record.Codec) { Partition = partition.Partition, IsLost = true };
-                batches.Add(partition, batch);
-            }
-            else if (batch.Writer.TotalBytes + record.MostBytes > target.BatchBytes)
+            var partition = record.PartitionAmong(target.PartitionCount)
+                ?? (target.Keys ??= new(target.PartitionCount)).PartitionOf(record.Key.GetValueOrDefault().Span);
+            record.Target = new(target.Topic, partition);
+            var bytes = sizes.GetValueOrDefault(record.Target, RecordBatchHeader.Length) + record.MostBytes;
+            if (bytes > target.BatchBytes && sizes.ContainsKey(record.Target))
             {
                 break;
             }
 
-            batch.Writer.Append(nowMs, record.Key, record.Value, record.Headers);
-            next = records.Dequeue().Offset + 1;
+            sizes[record.Target] = bytes;
+            records.Add(unsent.Dequeue());
         }
 
-        return next;
+        return records;
     }
 }

@@ -7,10 +7,11 @@ internal static class Interruption
 {
     /// <summary>Runs a command. SIGINT and SIGTERM cancel its token instead of ending the process.</summary>
     /// <param name="run">The command.</param>
-    public static async Task<int> RunUntilStoppedAsync(Func<CancellationToken, Task<int>> run)
+    /// <param name="onHangUp">If given, SIGHUP also cancels the token, after this has run.</param>
+    public static async Task<int> RunUntilStoppedAsync(Func<CancellationToken, Task<int>> run, Action? onHangUp = null)
     {
         using var stop = new CancellationTokenSource();
-        using var signals = new StopSignals(Stop);
+        using var signals = new StopSignals(Stop, onHangUp);
         return await run(stop.Token).ConfigureAwait(false);
 
         bool Stop()

@@ -44,6 +44,7 @@ internal sealed class ClusterCalls(
         var operations = new OperationClient(connection.AskAsync);
         var executes = request.Method == "POST";
         RecordPieces Pieces() => new(request, answer, schemas, maxBytes);
+        RecordWriting Writing() => new(connection, request, answer, audit, maxBytes);
         Task RunCommandAsync(KafkaClient client, CancellationToken token) =>
             ClusterCommand.RunAsync(client, TaskOf(request), answer.AsOutput(), token);
         Task ResetAsync(KafkaClient client, CancellationToken token) =>
@@ -74,10 +75,8 @@ internal sealed class ClusterCalls(
             ("GET", "/api/records") => Pieces().ReadOneAsync,
             ("GET", "/api/pieces") => Pieces().ReadManyAsync,
             ("GET", "/api/download") => Pieces().DownloadAsync,
-            ("POST", "/api/records") => (client, token) => RecordWriting.WriteAsync(
-                client, request, answer.Json, schemas, audit, token),
-            (_, "/api/resend") => (client, token) =>
-                RecordWriting.ResendAsync(client, request, answer, Pieces(), audit, token),
+            ("POST", "/api/records") => (_, token) => Writing().WriteAsync(schemas, token),
+            (_, "/api/resend") => (_, token) => Writing().ResendAsync(Pieces(), token),
             ("GET", "/api/subjects") => (_, _) => schemas.WriteSubjectsAsync(request, answer.Json),
             ("GET", "/api/subject") => (_, _) => schemas.WriteVersionAsync(request, answer.Json),
             ("POST", "/api/subject") => (_, _) => subject.RegisterAsync(answer.Json),

@@ -9,6 +9,9 @@ internal sealed class ConsoleException(string status, string message) : Exceptio
     /// <summary>The console is shut for this request.</summary>
     public const string Forbidden = "403 Forbidden";
 
+    /// <summary>The request is ambiguous, and needs a further parameter.</summary>
+    public const string Conflict = "409 Conflict";
+
     /// <summary>The cluster refuses the request, or the answer would be too large.</summary>
     public const string Refused = "422 Unprocessable Content";
 

@@ -67,6 +67,21 @@ internal sealed class LocalConnection(
     public Task<OperationAnswer> AskAsync(OperationCall call, CancellationToken cancellationToken) =>
         Client.RetryAsync(token => AnswerAsync(call, token), cancellationToken);
 
+    /// <summary>Runs work that keeps none of its replies, so that these have a limit of their own.</summary>
+    public async Task RunApartAsync(Func<Task> work)
+    {
+        var keptBytes = _replyBytes;
+        _replyBytes = 0;
+        try
+        {
+            await work();
+        }
+        finally
+        {
+            _replyBytes = keptBytes;
+        }
+    }
+
     private async Task<OperationAnswer> AnswerAsync(OperationCall call, CancellationToken cancellationToken)
     {
         var context = new RequestContext(user, 0, 0, ClientId)

@@ -108,6 +108,7 @@ let private reading =
                     "cat consume t -e", "Without --follow"
                     "cat consume t --details --json", "mutually exclusive"
                     "cat resend t --resume 0:5-1", "partition:first-last"
+                    "cat resend t --resume 0:1-5,0:5-9", "offset 5 of partition 0 twice"
                     "cat consume t --from 1h", "-1h for an hour ago"
                     "cat consume t --until soon", "--until: 'soon'"
                     "quota set producer_byte_rate=1", "--user, --client-id or --ip"

@@ -41,6 +41,7 @@ let tests =
             Chores.againstBroker
             Cats.tests
             Tier.all Resends.tests
+            HarmlessResends.tests
             Tier.all SchemaCats.tests
             Tier.all CatMishaps.tests
             Tier.all Measuring.tests

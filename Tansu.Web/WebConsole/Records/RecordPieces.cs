@@ -1,7 +1,9 @@
 using System.Globalization;
 using Tansu.Client;
+using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
+using Tansu.Tool.Records;
 using Tansu.Tool.Resending;
 using Tansu.Web.Http;
 
@@ -39,7 +41,13 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
     public async Task ReadOneAsync(KafkaClient client, CancellationToken cancellationToken)
     {
         var range = RangeFrom("from") with { To = request.Number("to", 0, long.MaxValue, long.MaxValue) };
-        var scan = new RecordScan(request, answer.Json, schemas, new(maxBytes, PieceBytes, PieceAnswerBytes));
+        var source = new TopicPartition(_topic, range.Partition);
+        var isStored = request.Parameter("stored") == "true";
+        var limits = new ScanLimits(maxBytes, PieceBytes, isStored ? PieceBytes / 2 : PieceAnswerBytes);
+        var scan = new RecordScan(request, answer.Json, schemas, limits)
+        {
+            OnMatch = isStored ? (record, _) => RecordPrinter.WriteJson(answer.Json, source, record) : null,
+        };
         using var reply = await FetchAsync(client, [range], PieceBytes, PieceBytes, cancellationToken);
         await scan.WriteAsync(range, PartitionsOf(reply.Message)[0], cancellationToken);
     }
@@ -82,7 +90,7 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
     }
 
     /// <summary>Copies the matches in a piece of one partition, and returns the offset at which to continue.</summary>
-    public async Task<long> CopyAsync(KafkaClient client, Queue<RecordCopy> copies, CancellationToken cancellationToken)
+    public async Task<long> CopyAsync(KafkaClient client, List<RecordCopy> copies, CancellationToken cancellationToken)
     {
         var range = RangeFrom("from") with { To = request.Number("to", 0, long.MaxValue) };
         var source = new TopicPartition(_topic, range.Partition);
@@ -90,7 +98,7 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
         var headers = 0L;
         var scan = new RecordScan(request, answer.Json, schemas, new(maxBytes, PieceBytes, PieceAnswerBytes))
         {
-            OnMatch = (record, codec) => copies.Enqueue((headers += record.Headers.Count) <= MaxCopiedHeaders
+            OnMatch = (record, codec) => copies.Add((headers += record.Headers.Count) <= MaxCopiedHeaders
                 ? new(source, record, codec, target)
                 : throw ConsoleException.TooLarge()),
         };
@@ -136,7 +144,13 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
     {
         KafkaError.ThrowIf(response.ErrorCode);
         var partitions = response.Responses[0].Partitions;
-        Array.ForEach(partitions, static data => KafkaError.ThrowIf(data.ErrorCode));
+        foreach (var data in partitions)
+        {
+            KafkaError.ThrowIf(data.ErrorCode, data.ErrorCode == ErrorCode.OffsetOutOfRange
+                ? $"the offset was deleted from partition {data.PartitionIndex}, or has not been written yet"
+                : null);
+        }
+
         return partitions;
     }
 

@@ -1,28 +1,26 @@
-using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
+using Tansu.CommandLine;
 using Tansu.Engine.Work;
 using Tansu.Tool.Records;
 using Tansu.Tool.Resending;
+using Tansu.Tool.Terminal;
 using Tansu.Web.Http;
 
 namespace Tansu.Web.WebConsole;
 
 /// <summary>Writes records for the console. A request is never repeated, so it needs no producer id.</summary>
-internal static class RecordWriting
+internal sealed class RecordWriting(
+    LocalConnection connection, HttpRequest request, JsonAnswer answer, ConsoleAudit audit, int maxBytes)
 {
     private const short LastVersionWithNames = 12;
 
+    private readonly KafkaClient _client = connection.Client;
+
     /// <summary>Writes the record in the request's body, and answers its partition and offset.</summary>
-    public static async Task WriteAsync(
-        KafkaClient client,
-        HttpRequest request,
-        Utf8JsonWriter json,
-        ConsoleSchemas schemas,
-        ConsoleAudit audit,
-        CancellationToken cancellationToken)
+    public async Task WriteAsync(ConsoleSchemas schemas, CancellationToken cancellationToken)
     {
         var topic = request.Required("topic");
         var record = new ParsedRecord();
@@ -39,63 +37,112 @@ internal static class RecordWriting
 
         record.Key = await EncodeAsync("keySubject", record.Key, isKey: true);
         record.Value = await EncodeAsync("valueSubject", record.Value, isKey: false);
-        var count = (await client.MetadataAsync([topic], cancellationToken)).Topic(topic).Partitions.Length;
-        var partition = record.Partition != ParsedRecord.NotGiven ? record.Partition
-            : record.Key is { } key ? Murmur2.PartitionOf(key.Span, count)
-            : Random.Shared.Next(count);
-        var timestampMs = record.TimestampMs != ParsedRecord.NotGiven ? record.TimestampMs : client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
+        var partition = await PartitionOfAsync(topic, record, cancellationToken);
+        var timestampMs = record.TimestampMs != ParsedRecord.NotGiven
+            ? record.TimestampMs
+            : _client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
         var batch = new ProducerBatch(CompressionCodec.None) { Partition = partition };
         batch.Writer.Append(timestampMs, record.Key, record.Value, [.. record.Headers]);
-        await ProduceAsync(client, topic, [batch], cancellationToken);
+        await ProduceAsync(topic, [batch], cancellationToken);
         if (record.Value is null)
         {
             await audit.RecordAsync("produce tombstone", topic, $"partition {partition}, offset {batch.BaseOffset}");
         }
 
-        json.WriteNumber("partition", partition);
-        json.WriteNumber("offset", batch.BaseOffset);
+        answer.Json.WriteNumber("partition", partition);
+        answer.Json.WriteNumber("offset", batch.BaseOffset);
     }
 
     /// <summary>Counts the matches in a piece of a partition by target topic, and for POST resends them.</summary>
-    public static async Task ResendAsync(
-        KafkaClient client,
-        HttpRequest request,
-        JsonAnswer answer,
-        RecordPieces pieces,
-        ConsoleAudit audit,
-        CancellationToken cancellationToken)
+    public async Task ResendAsync(RecordPieces pieces, CancellationToken token)
     {
-        var unsent = new Queue<RecordCopy>();
-        var end = await pieces.CopyAsync(client, unsent, cancellationToken);
-        var resender =
-            new Resender(client, (topic, batches) => ProduceAsync(client, topic, batches, cancellationToken));
-        await resender.PlanAsync(unsent, cancellationToken);
-        var first = unsent.TryPeek(out var record) ? record.Offset : end;
-        var next = first;
+        var executes = request.Method == "POST";
+        var piece = new List<RecordCopy>();
+        var end = await pieces.CopyAsync(_client, piece, token);
+        var resender = new Resender(
+            _client,
+            (topic, batches) => connection.RunApartAsync(() => ProduceAsync(topic, batches, token)),
+            (topic, count) => executes ? SampleAsync(topic, count, token) : Task.FromResult(new KeyPlacement(count)));
+        await resender.PlanAsync(piece, token);
+        var output = answer.AsOutput();
         try
         {
             // A single step keeps the request within its timeout.
-            var sentTo = request.Method == "POST" && unsent.Count > 0 ? await resender.SendStepAsync(unsent) : end;
-            next = unsent.Count > 0 ? sentTo : end;
+            if (executes && resender.RejectedCount == 0)
+            {
+                await resender.SendStepAsync(new(piece));
+            }
         }
         catch (KafkaClientException failure)
         {
-            answer.AsOutput().Fail(failure.Message);
+            output.Fail(failure.Message);
         }
 
-        var source = $"{request.Required("topic")}:{request.Number("partition", 0, int.MaxValue)}";
+        resender.ReportRejections(output);
+        var partition = (int)request.Number("partition", 0, int.MaxValue);
+        var first = piece.Count > 0 ? piece[0].Offset : end;
         foreach (var target in resender.Targets.Where(static target => target.Resent > 0))
         {
-            await audit.RecordAsync(
-                "resend records", target.Topic, $"{target.Resent} from {source}, starting at offset {first}");
+            var details = $"{target.Resent} from {request.Required("topic")}:{partition}, starting at offset {first}";
+            await audit.RecordAsync("resend records", target.Topic, details);
         }
 
         resender.WriteJson(answer.Json);
-        answer.Json.WriteNumber("next", next);
+        WritePosition(piece, new(partition, first, request.Number("to", 0, long.MaxValue)), end);
     }
 
-    private static async Task ProduceAsync(
-        KafkaClient client, string topic, ProducerBatch[] batches, CancellationToken cancellationToken)
+    // A single offset cannot describe gaps between sent records, so `next` is then null.
+    private void WritePosition(List<RecordCopy> piece, ResendRange asked, long pieceEnd)
+    {
+        var unsent = request.Method == "POST" ? piece.Find(static record => !record.IsSent) : null;
+        var hasGaps = piece.Exists(record => record.IsSent && record.Offset > unsent?.Offset);
+        answer.Json.WriteNumberOrNull("next", hasGaps ? null : unsent?.Offset ?? pieceEnd);
+        var remaining = new UnsentOffsets([asked]);
+        remaining.Remove(piece, static record => record.IsSent);
+        answer.Json.WriteObjects("remaining", remaining.Ranges, range =>
+        {
+            answer.Json.WriteNumber("from", range.StartOffset);
+            answer.Json.WriteNumber("to", range.EndOffset);
+        });
+    }
+
+    private async Task<int> PartitionOfAsync(string topic, ParsedRecord record, CancellationToken token)
+    {
+        var count = (await _client.MetadataAsync([topic], token)).Topic(topic).Partitions.Length;
+        if (record.Partition != ParsedRecord.NotGiven)
+        {
+            return record.Partition;
+        }
+
+        if (record.Key is not { } key)
+        {
+            return Random.Shared.Next(count);
+        }
+
+        var keys = await SampleAsync(topic, count, token);
+        return record.Value is not null ? keys.PartitionOf(key.Span) : keys.Locate(key) ?? throw new ConsoleException(
+            ConsoleException.Conflict,
+            "the key's partition is unknown, because the topic's records cannot be read or follow no single hash: "
+            + "specify the partition, or search for the key and choose \"Delete this key\"");
+    }
+
+    private async Task<KeyPlacement> SampleAsync(string topic, int partitionCount, CancellationToken token)
+    {
+        var keys = new KeyPlacement(partitionCount);
+        try
+        {
+            await connection.RunApartAsync(
+                async () => keys = await KeyPlacement.SampleAsync(_client, topic, partitionCount, maxBytes, token));
+        }
+        catch (ConsoleException)
+        {
+            // A batch that is too large for the console leaves the placement unknown.
+        }
+
+        return keys;
+    }
+
+    private async Task ProduceAsync(string topic, ProducerBatch[] batches, CancellationToken cancellationToken)
     {
         var partitions = Array.ConvertAll(batches, static batch => new ProduceRequest.PartitionProduceData
         {
@@ -105,20 +152,22 @@ internal static class RecordWriting
         var produce = new ProduceRequest
         {
             Acks = ProducerOptions.AllReplicas,
-            TimeoutMs = (int)client.Options.Timeout.TotalMilliseconds,
+            TimeoutMs = (int)_client.Options.Timeout.TotalMilliseconds,
             TopicData = [new() { Name = topic, PartitionData = partitions }],
         };
-        var connection = await client.AnyAsync(cancellationToken);
+        var broker = await _client.AnyAsync(cancellationToken);
         Workspace.BeginChange();
         Array.ForEach(batches, static batch => batch.IsInDoubt = true);
-        var response = await connection.AskAsync<ProduceRequest, ProduceResponse>(produce, LastVersionWithNames, cancellationToken);
+        var response = await broker.AskAsync<ProduceRequest, ProduceResponse>(
+            produce, LastVersionWithNames, cancellationToken);
         var results = response.Responses[0].PartitionResponses.ToDictionary(static result => result.Index);
         foreach (var batch in batches)
         {
-            var code = results[batch.Partition].ErrorCode;
+            batch.Result = results[batch.Partition];
+            var code = batch.Result.ErrorCode;
             batch.IsLost = code != ErrorCode.None;
             batch.IsInDoubt = KafkaError.IsRetriable(code) || code == ErrorCode.UnknownServerError;
-            batch.BaseOffset = results[batch.Partition].BaseOffset;
+            batch.BaseOffset = batch.Result.BaseOffset;
         }
 
         if (KafkaError.First(results.Values, static one => KafkaError.Of(one.ErrorCode, one.ErrorMessage)) is { } error)

@@ -12,9 +12,9 @@ open Tansu.Tool.Terminal
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Running
 
-let private words (line: string) = List.ofArray (line.Split ' ')
+let words (line: string) = List.ofArray (line.Split ' ')
 
-type private User(broker: RealBroker) =
+type User(broker: RealBroker) =
     member _.Run(line: string) =
         (succeed broker.Bootstrap (words line)).Wait()
 
@@ -48,12 +48,12 @@ type private User(broker: RealBroker) =
             let printed = CommandOutput(output, errors, settings.Json)
 
             let exitCode =
-                ResendCommand.RunAsync(settings, asked, "1", printed, stop.Token).Result
+                ResendCommand.RunAsync(settings, asked, "1", printed, ignore, stop.Token).Result
 
             { ExitCode = exitCode; Output = string output; Error = string errors }
         | other -> failtest $"{other}"
 
-let private letter (fields: string) (prefix: string) (topic: string) (partition: string) =
+let letter (fields: string) (prefix: string) (topic: string) (partition: string) =
     $"{{{fields},'timestamp':1700000000000,'headers':[{{'key':'none','value':null}},{{'key':'empty','value':''}},"
     + $"{{'key':'{prefix}topic','value':'{topic}'}},{{'key':'{prefix}partition',{partition}}}]}}"
 
@@ -80,7 +80,7 @@ let private origins (user: User) =
         Expect.equal (number "partition" (json copy)) partition "the original partition"
         Expect.isGreaterThanOrEqual (number "timestamp" (json copy)) begunMs "a new timestamp"
 
-    user.Write("dead -p 1", [ letter "'value':null" "__dlq.errors." "orders" "'value':'0'" ])
+    user.Write("dead -p 1", [ "{'value':'no headers'}" ])
 
     for flags, reason in
         [
@@ -111,9 +111,9 @@ let private resuming (user: User) =
         user.Resend(flags, fun _ -> user.Write("source", [ record 0; record 99 ]))
 
     Expect.stringContains failed.Output "30 of 100 records resent" "how far it got"
-    Expect.stringContains failed.Error "to continue, rerun with --resume 0:30-49,1:0-49" "the rest"
+    Expect.stringContains failed.Error "after a fix, rerun with --resume 0:30-49,1:0-49" "the rest"
     user.Run "topic alter small -c max.message.bytes=1M"
-    let rest = Regex.Match(failed.Error, "--resume .*").Value
+    let rest = Regex.Match(failed.Error, "--resume 0:30.*").Value
     Expect.equal (user.Resend $"{flags} {rest}").ExitCode 0 "resumed"
     Expect.equal (user.Read "small --format %k,") (String.init 100 (fun key -> $"{key},")) "each once, in order"
     Expect.stringContains (user.Resend "small --to small --execute").Output "100 of 100" "not its own copies"

@@ -1,0 +1,63 @@
+namespace Tansu.Client;
+
+/// <summary>A hash by which some family of producers chooses a key's partition by default.</summary>
+internal sealed class KeyHash
+{
+    private const uint Crc32Polynomial = 0xEDB88320;
+    private const uint FnvBasis = 0x811C9DC5;
+    private const uint FnvPrime = 0x01000193;
+
+    private readonly Func<ReadOnlySpan<byte>, int, int> _partitionOf;
+
+    private KeyHash(string name, Func<ReadOnlySpan<byte>, int, int> partitionOf)
+    {
+        Name = name;
+        _partitionOf = partitionOf;
+    }
+
+    /// <summary>The hash of Kafka's Java client.</summary>
+    public static KeyHash Java { get; } = new("murmur2 (Java)", Murmur2.PartitionOf);
+
+    /// <summary>The hash of librdkafka's <c>consistent_random</c> partitioner.</summary>
+    public static KeyHash Librdkafka { get; } =
+        new("CRC-32 (librdkafka)", static (key, count) => (int)(Crc32(key) % (uint)count));
+
+    /// <summary>The hash of Sarama's <c>HashPartitioner</c>, and of librdkafka's <c>fnv1a</c>.</summary>
+    public static KeyHash Sarama { get; } =
+        new("FNV-1a (Sarama)", static (key, count) => Math.Abs((int)Fnv1a(key) % count));
+
+    /// <summary>All hashes, beginning with Kafka's own.</summary>
+    public static IReadOnlyList<KeyHash> All { get; } = [Java, Librdkafka, Sarama];
+
+    /// <summary>The algorithm and its best-known client.</summary>
+    public string Name { get; }
+
+    /// <summary>Returns the partition of a key.</summary>
+    public int PartitionOf(ReadOnlySpan<byte> key, int partitionCount) => _partitionOf(key, partitionCount);
+
+    private static uint Crc32(ReadOnlySpan<byte> bytes)
+    {
+        var crc = uint.MaxValue;
+        foreach (var next in bytes)
+        {
+            crc ^= next;
+            for (var bit = 0; bit < 8; bit++)
+            {
+                crc = (crc >> 1) ^ ((crc & 1) * Crc32Polynomial);
+            }
+        }
+
+        return ~crc;
+    }
+
+    private static uint Fnv1a(ReadOnlySpan<byte> bytes)
+    {
+        var hash = FnvBasis;
+        foreach (var next in bytes)
+        {
+            hash = (hash ^ next) * FnvPrime;
+        }
+
+        return hash;
+    }
+}
