@@ -46,7 +46,7 @@ async function times(user, producer) {
     await page.goto('/#records?name=clicks');
     await see('50 records');
     assert.deepEqual(await values(page), ['late', ...Array.from({ length: 49 }, (_, n) => `${299 - n}`)]);
-    const shown = await page.locator('.record > summary > :first-child').nth(1).textContent();
+    const shown = await page.locator('.record > summary time').nth(1).getAttribute('title');
     assert.match(shown, /^\S+\+0[12]:00$/);
     assert.equal(Date.parse(shown), START_MS + 299_000);
     await page.getByLabel('From', { exact: true }).selectOption('time');

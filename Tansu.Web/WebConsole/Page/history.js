@@ -3,6 +3,7 @@
 import { get } from './api.js';
 import { agree, ask, card, element, field, link, note, rowButton, title, unbroken } from './elements.js';
 import { bytes, duration, time, timeWithUnit } from './format.js';
+import { moment } from './moments.js';
 import { resetAsOf } from './groups.js';
 import { restore, undelete } from './restore.js';
 import { filtered, none, table } from './tables.js';
@@ -65,8 +66,8 @@ export function past({ once }) {
                 Store: hold => hold.store,
                 Kind: hold => (hold.isFork ? 'fork' : 'restore'),
                 By: hold => unbroken(hold.principal),
-                '#As of': [hold => hold.momentMs, time],
-                '#Expires': [hold => hold.untilMs, time],
+                '#As of': [hold => hold.momentMs, moment],
+                '#Expires': [hold => hold.untilMs, moment],
                 Id: hold => hold.id,
             })),
         ];
@@ -88,7 +89,7 @@ export function deleted({ once }) {
             Id: topic => topic.id,
             '#Partitions': topic => topic.partitions,
             '#Size': [topic => topic.bytes, bytes],
-            '#Deleted': [topic => topic.deletedAtMs, time],
+            '#Deleted': [topic => topic.deletedAtMs, moment],
             '#': ({ name, deletedAtMs }) => rowButton('Undelete', name, () => undelete(name, deletedAtMs)),
         }));
     const [filter, list] = filtered(once, () => work.get('deleted', { sizes: true }), draw);
@@ -117,7 +118,7 @@ export function audit({ live, once }) {
     const load = async () => (await get('audit')).changes.reverse();
     const [filter, list] = filtered(live, load, (changes, keep) =>
         card(null, table(keep(changes), none(changes, 'No changes yet.'), {
-            '#Time': [change => change.timeMs, time],
+            '#Time': [change => change.timeMs, moment],
             Principal: change => unbroken(change.principal),
             From: change => unbroken(change.address),
             Change: change => `${change.action} ${change.subject}`,

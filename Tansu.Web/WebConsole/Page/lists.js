@@ -1,7 +1,8 @@
 // Shows the pages that are only lists: tables in the lake, transactions, and warnings.
 import { get } from './api.js';
 import { badge, card, copyButton, element, link, note, title } from './elements.js';
-import { bytes, duration, number, partitionsText, time } from './format.js';
+import { bytes, duration, number, partitionsText } from './format.js';
+import { moment } from './moments.js';
 import { filtered, none, table } from './tables.js';
 
 const listPage = (heading, remark, load, whenEmpty, columns) => ({ live }) => {
@@ -22,7 +23,7 @@ const TABLE_COLUMNS = {
     '#Files': [row => row.files, number],
     '#Size': [row => row.bytes, bytes],
     '#Dead letters': [row => row.deadLetters, (count, row) => count && link('letters', row.topic, number(count))],
-    '#Last commit': [row => row.lastCommitMs ?? -1, time],
+    '#Last commit': [row => row.lastCommitMs ?? -1, moment],
     Location: row => (row.problem ? [badge('problem', '.bad'), ' ', row.problem] : row.location),
 };
 
@@ -70,7 +71,7 @@ async function loadWarnings() {
 }
 
 export const warnings = listPage('Warnings', WARNINGS, loadWarnings, 'No warnings since startup.', {
-    '#Time': [line => line.timeMs, time],
+    '#Time': [line => line.timeMs, moment],
     Broker: line => line.broker,
     Text: line => [line.level === 'error' && badge('error', '.bad'), ' ', line.text],
 });

@@ -1,9 +1,12 @@
 // Shows one record: as a line that opens to its key, value and headers, and as a page of its own.
-import { get } from './api.js';
-import { button, card, choice, copyButton, element, fill, link, note, problem, unbroken } from './elements.js';
-import { bytes, hex, number, readCommand, sentence, time } from './format.js';
-import { remember } from './place.js';
+import { change, get } from './api.js';
+import { agree, button, card, choice, copyButton, element, fill, link, note, problem, unbroken } from './elements.js';
+import { bytes, exactTime, hex, number, readCommand, sentence, time } from './format.js';
+import { fromFirstHit, marked } from './hits.js';
+import { moment } from './moments.js';
+import { address, remember } from './place.js';
 import { resend } from './resend.js';
+import { save } from './saving.js';
 import { table } from './tables.js';
 import { topicHead } from './topics.js';
 
@@ -31,82 +34,97 @@ const unescaped = (json, hasLines) => json.replace(/\\(?:u([0-9a-fA-F]{4})|r\\n|
     return (hasLines && { n: '\n', t: '\t' }[escape.at(-1)]) || escape;
 });
 
-function textOf(owner, name) {
+function textOf(owner, name, hits) {
     const base64 = owner[`${name}Base64`];
     if (base64 !== undefined) return [element('i.muted', 'bytes '), hexOf(base64)];
-    return owner[name] === null ? element('i.muted', 'null') : owner[name];
+    return owner[name] === null ? element('i.muted', 'null') : marked(owner[name], hits);
 }
 
-// Shows the beginning of a long text, with a button for the rest.
-function folded(text, selector) {
+// Shows the beginning of a long text, with a button for the rest. A search's hits in the rest unfold it.
+function folded(text, selector, hits) {
     const beginning = text.slice(0, FOLDED_CHARACTERS).split('\n').slice(0, FOLDED_LINES).join('\n');
     const more = `Show ${number(text.length - beginning.length)} more characters`;
     const shown = element(selector);
-    const show = isOpen => fill(shown, isOpen ? text : `${beginning}…`, ' ',
+    const show = isOpen => fill(shown, marked(isOpen ? text : `${beginning}…`, hits), ' ',
         button(isOpen ? 'Collapse' : more, () => show(!isOpen), '.small'));
-    if (beginning === text) fill(shown, text);
-    else show(false);
+    if (beginning === text) fill(shown, marked(text, hits));
+    else show(Boolean(hits) && hits.test(text) && !hits.test(beginning));
     return shown;
 }
 
 // Builds the tree from the text's own tokens, because parsing would round large numbers and drop repeated names.
-function branch(tokens, label, depth) {
+function branch(tokens, label, depth, hits) {
     const before = tokens.length;
     const token = tokens.pop();
     if (token !== '{' && token !== '[') {
-        return element('div', label, folded(unescaped(token, true), token[0] === '"' ? 'span.string' : 'span.literal'));
+        const selector = token[0] === '"' ? 'span.string' : 'span.literal';
+        return element('div', marked(label, hits), folded(unescaped(token, true), selector, hits));
     }
     if (depth > MAX_DEPTH) throw new RangeError('too deep');
     const children = [];
     while (!'}]'.includes(tokens.at(-1))) {
-        children.push(branch(tokens, token === '{' ? `${unescaped(tokens.pop().slice(1, -1))}: ` : '', depth + 1));
+        const name = token === '{' ? `${unescaped(tokens.pop().slice(1, -1))}: ` : '';
+        children.push(branch(tokens, name, depth + 1, hits));
     }
-    const open = before - tokens.length <= FOLDED_TOKENS || (depth === 0 && children.length <= FOLDED_LINES);
-    const summary = element('summary', label, element('span.muted', token, children.length, tokens.pop()));
-    return element('details', { open }, summary, children);
+    const open = before - tokens.length <= FOLDED_TOKENS || (depth === 0 && children.length <= FOLDED_LINES)
+        || children.some(child => child.querySelector('mark'));
+    const size = element('span.muted', token, children.length, tokens.pop());
+    return element('details', { open }, element('summary', marked(label, hits), size), children);
 }
 
-function treeOf(text) {
+function treeOf(text, hits) {
     try {
         JSON.parse(text ?? '');
-        return element('div.tree', branch(text.match(/"(?:[^"\\]|\\.)*"|[{}[\]]|[^\s,:{}[\]]+/g).reverse(), '', 0));
+        const tokens = text.match(/"(?:[^"\\]|\\.)*"|[{}[\]]|[^\s,:{}[\]]+/g).reverse();
+        return element('div.tree', branch(tokens, '', 0, hits));
     } catch {
         return undefined;
     }
 }
 
-function fieldOf(record, name, format) {
+function fieldOf(record, name, format, hits) {
     const [text, base64, id, size] = ['', 'Base64', 'SchemaId', 'Size'].map(part => record[name + part]);
-    const tree = [undefined, 'json', 'schema'].includes(format) && treeOf(text);
+    const tree = [undefined, 'json', 'schema'].includes(format) && treeOf(text, hits);
     const isNoJson = format === 'json' && !tree && !record.cut && text !== null;
     const failure = record[`${name}Problem`] ?? (isNoJson && 'it is not JSON');
     const schema = id === undefined ? '' : ` by schema ${id}`;
     const decoding = failure ? `, not decoded${schema}: ${failure}` : schema && `, decoded${schema}`;
     const plain = () =>
-        (text === null ? element('pre', textOf(record, name)) : folded(text ?? `bytes ${hexOf(base64)}`, 'pre'));
+        (text === null ? element('pre', textOf(record, name)) : folded(text ?? `bytes ${hexOf(base64)}`, 'pre', hits));
     return element('div',
         element('small', sentence(name), decoding, size !== null && ` · ${bytes(size)}`),
         tree || plain());
 }
 
-function headerValue(header) {
+function headerValue(header, hits) {
     if (header.number === undefined) {
-        return header.value ? folded(header.value.replaceAll('\r\n', '\n'), 'pre') : textOf(header, 'value');
+        return header.value ? folded(header.value.replaceAll('\r\n', '\n'), 'pre', hits) : textOf(header, 'value');
     }
-    return element('pre', header.number, header.key.endsWith('timestamp') && ` (${time(+header.number)})`);
+    return element('pre', marked(header.number, hits),
+        header.key.endsWith('timestamp') && ` (${time(+header.number)})`);
 }
 
 async function download(topic, { partition, offset }, part) {
-    const href = URL.createObjectURL(await get('download', { topic, partition, offset, part }));
-    element('a', { href, download: `${topic.slice(0, 150)}-${partition}-${offset}.${part}` }).click();
-    // The browser reads the bytes some time after the click.
-    setTimeout(() => URL.revokeObjectURL(href), 60_000);
+    save(await get('download', { topic, partition, offset, part }), topic, `-${partition}-${offset}.${part}`);
+}
+
+export const GAP = 'was deleted by compaction, or is an aborted record or a transaction marker';
+export const deletedText = (partition, offset, earliest) =>
+    `Offset ${offset} was deleted, and partition ${partition} now starts at offset ${earliest}.`;
+
+// Finds out why a record could not be read.
+async function reasonOf(error, topic, partition, offset) {
+    const { partitions } = await get('offsets', { topic }).catch(() => ({ partitions: [] }));
+    const earliest = partitions[+partition]?.earliest;
+    return +offset < earliest ? deletedText(partition, offset, earliest) : sentence(error.message);
 }
 
 async function readWhole({ topic, formats }, { partition, offset }) {
     const shown = { bytes: MAX_BYTES, decode: true, readable: true, ...formats };
-    const { records: [record] } = await get('records', { topic, partition, from: offset, to: +offset + 1, ...shown });
-    if (!record) throw new Error('there is no committed record at this offset');
+    const { records: [record], end, skipped } =
+        await get('records', { topic, partition, from: offset, to: +offset + 1, ...shown });
+    if (skipped > 0) throw new Error('its batch is too large for the console: use the command line');
+    if (!record) throw new Error(`there is no committed record at this offset${+offset < end ? `: it ${GAP}` : ''}`);
     return { ...record, partition };
 }
 
@@ -123,26 +141,44 @@ export async function firstOffset(topic, partition, from) {
 const resendOne = (topic, { partition, offset }) => resend('Resend a record',
     `Copies offset ${offset} of partition ${partition}.`, { topic }, [{ partition, from: offset, to: offset + 1 }]);
 
-function details({ topic, formats, listener }, record, ...actions) {
+// Takes the key's stored bytes and partition, since the page may show it decoded, and producers differ in their hashes.
+const deleteKey = (topic, { partition, offset, headers }, onWritten) => agree('Delete this key?', [
+    note(`Sends a tombstone with the key of offset ${offset} to partition ${partition}. `,
+        'In a compacted topic, this deletes all earlier records with that key.'),
+], 'Send tombstone', async () => {
+    const key = await (await get('download', { topic, partition, offset, part: 'key' })).arrayBuffer();
+    const keyBase64 = btoa(Array.from(new Uint8Array(key), byte => String.fromCharCode(byte)).join(''));
+    const ofSchema = headers.filter(header => header.key === '__key_schema_id');
+    onWritten(await change('POST', 'records', { topic }, { keyBase64, value: null, partition, headers: ofSchema }));
+});
+
+function details({ topic, formats, listener, hits, onWritten }, record, ...actions) {
     const failure = problem();
     const saving = part => record[`${part}Size`] !== null && button(`Download the ${part}`,
         () => download(topic, record, part).catch(error => (failure.textContent = sentence(error.message))));
     return [
-        fieldOf(record, 'key', formats.keyAs),
-        fieldOf(record, 'value', formats.valueAs),
-        table(record.headers, 'No headers.', { Header: header => unbroken(textOf(header, 'key')), Value: headerValue }),
+        fieldOf(record, 'key', formats.keyAs, hits),
+        fieldOf(record, 'value', formats.valueAs, hits),
+        table(record.headers, 'No headers.', {
+            Header: header => unbroken(textOf(header, 'key', hits)),
+            Value: header => headerValue(header, hits),
+        }),
         record.cut && note('The record is truncated here. Download the key or value to see all of it.'),
         failure,
         element('div.row.middle',
             copyButton('Copy as a command', readCommand(listener, topic, record.partition, record.offset)),
             !record.cut && record.value != null && copyButton('Copy the value', record.value),
-            saving('key'), saving('value'), button('Resend…', () => resendOne(topic, record)), actions),
+            saving('key'), saving('value'), button('Resend…', () => resendOne(topic, record)),
+            record.keySize !== null && record.valueSize !== null
+                && button('Delete this key', () => deleteKey(topic, record, onWritten), '.bad'),
+            actions),
     ];
 }
 
 export const recordHeadings = () => element('div.heading', ['Time', 'Partition:offset', 'Key', 'Value'].map(text => element('span', text)));
 
-// The source has the `topic`, the `formats` of key and value, and the `listener` for commands.
+// The source has the `topic`, the `formats` of key and value, the `listener` for commands, the search's pattern in
+// `hits`, and `onWritten` for a tombstone.
 export function recordLine(source, listed) {
     const { partition, offset } = listed;
     const body = element('div.stack');
@@ -150,17 +186,19 @@ export function recordLine(source, listed) {
         if (!target.open) return;
         try {
             const own = link('record', source.topic, 'Link to this record', { partition, offset, ...source.formats });
-            fill(body, details(source, listed.cut ? await readWhole(source, listed) : listed, own));
+            const whole = listed.cut ? await readWhole(source, listed) : listed;
+            fill(body, element('small', `Time · ${exactTime(listed.timestamp)}`), details(source, whole, own));
         } catch (error) {
             fill(body, note(sentence(error.message)));
         }
     }
     const isJson = name => source.formats[`${name}As`] !== 'text' && /^[{["]/.test(listed[name] ?? '');
+    const lineOf = text => marked(fromFirstHit(text, source.hits), source.hits);
     const cell = (selector, name) => element(selector, listed[`${name}Problem`] && element('i.muted', 'not decoded: '),
-        isJson(name) ? unescaped(listed[name]) : textOf(listed, name));
+        listed[name] ? lineOf(isJson(name) ? unescaped(listed[name]) : listed[name]) : textOf(listed, name));
     return element('details.record', { ontoggle },
         element('summary',
-            element('span.muted', time(listed.timestamp)),
+            element('span.muted', moment(listed.timestamp)),
             element('span.muted', `${partition}:${offset}`),
             cell('span.series0', 'key'),
             cell('span', 'value')),
@@ -172,16 +210,19 @@ export function record({ name: topic, parameters, session }) {
     const content = card(null, note('Loading…'));
     const form = element('form.row.middle', formatChoices(),
         link('records', topic, 'Records from here', { start: 'offset', first: parameters.offset ?? from, partition }));
+    const onWritten = written => (location.hash = address('record', topic, { partition, offset: written.offset }));
     let newest;
     async function show() {
         const formats = formatsOf(Object.fromEntries(new FormData(form)));
-        const source = newest = { topic, formats, listener: session.listeners[0] };
+        const source = newest = { topic, formats, listener: session.listeners[0], onWritten };
         remember(source.formats);
         const finding = Promise.resolve(parameters.offset ?? firstOffset(topic, partition, from));
         const shown = await finding.then(offset => readWhole(source, { partition, offset })).then(
             found => [element('h2', `Partition ${partition}, offset ${found.offset} · ${time(found.timestamp)}`),
+                found.offset > +from && note(`This is the next record, because offset ${from} ${GAP}.`),
                 ...details(source, found)],
-            error => element('p', { role: 'alert' }, sentence(error.message)));
+            async error =>
+                element('p', { role: 'alert' }, await reasonOf(error, topic, partition, parameters.offset ?? from)));
         if (source === newest) fill(content, shown);
     }
     for (const name of ['keyAs', 'valueAs']) form[name].value = parameters[name] ?? '';

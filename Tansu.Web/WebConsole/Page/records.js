@@ -4,15 +4,18 @@ import {
     agree, ask, button, card, check, choice, element, field, fill, note, problem, reveal, timeField,
 } from './elements.js';
 import { counted, exactTime, parseTime, sentence } from './format.js';
+import { patternOf } from './hits.js';
 import { remember } from './place.js';
 import { PAGE_RECORDS, Reading, readPieces } from './reading.js';
-import { formatChoices, formatsOf, recordHeadings, recordLine } from './record.js';
+import { deletedText, formatChoices, formatsOf, GAP, recordHeadings, recordLine } from './record.js';
 import { resend } from './resend.js';
+import { saveLines } from './saving.js';
 import { heldBack, pairs, topicHead } from './topics.js';
 
 const STARTS = [['', 'the newest'], ['oldest', 'the oldest'], ['offset', 'an offset'], ['time', 'a time']];
 const TIMES = ['since', 'until'];
 const MAX_FOLLOWED = 500;
+const MAX_MISSING = 3;
 
 // Offers the subjects whose names begin with the topic's, and the one that its settings name.
 async function subjectChoices(topic) {
@@ -46,7 +49,10 @@ function write(topic, onWritten) {
         const produce = () => change('POST', 'records', { topic, keySubject, valueSubject }, record).then(onWritten);
         if (!tombstone) return produce();
         agree('Send a tombstone?',
-            [note(`In a compacted topic, this deletes all earlier records with the key ${key}.`)], 'Send', produce);
+            [note(`In a compacted topic, this deletes all earlier records with the key ${key}.`)],
+            'Send', () => produce().then(() => form.parentNode.close()));
+        // The form stays open, since the broker may ask for the partition.
+        return false;
     });
     form.tombstone.onchange = ({ target }) => {
         reveal(form.value, !target.checked);
@@ -124,6 +130,7 @@ class RecordList {
     #query;
     #reading;
     #ranges;
+    #awaited = new Map();
     lines = element('div');
     failure = problem();
     status = element('span.muted.wide', { role: 'status' });
@@ -132,7 +139,9 @@ class RecordList {
     more = button('More', () => this.#run(signal => this.#readPage(signal)));
     following = button('Follow', () => (this.isFollowing ? this.#job.abort() : this.#run(signal => this.#follow(signal), true)));
     resending = button('Resend all…', () => this.#resend(), '.small');
+    saving = button('Download all…', () => saveLines(this.#selection, this.#query, this.#ranges), '.small');
     held = element('div.stack', { hidden: true });
+    missing = element('div.banner.warning', { hidden: true });
 
     constructor(topic, parameters, listener, leaving) {
         this.topic = topic;
@@ -151,16 +160,47 @@ class RecordList {
             const { ranges, heldBy } = await rangesOf(this.topic, asked, signal);
             this.#showHeld(heldBack(ranges, heldBy));
             this.#ranges = ranges;
+            if (asked.first) this.#checkStart(+asked.first, ranges);
             this.#reading = new Reading(this.#query, ranges, !asked.start);
             await this.#readPage(signal);
         });
     }
 
-    #resend() {
+    showWritten() {
+        if (!this.isFollowing) this.browse();
+    }
+
+    get #selection() {
         const { search } = this.#query;
-        const which = search ? `all records that contain "${search}"` : 'all records';
-        resend('Resend records', `Copies ${which} in the list's range, including further pages.`,
-            this.#query, this.#ranges);
+        return `all records ${search ? `that contain "${search}" ` : ''}in the list's range, including further pages`;
+    }
+
+    #resend() {
+        resend('Resend records', `Copies ${this.#selection}.`, this.#query, this.#ranges);
+    }
+
+    // Says where the first offset was deleted. Only its first record shows a gap, and a search may not list that one.
+    #checkStart(first, ranges) {
+        for (const { partition, from, to } of ranges) {
+            if (from > first) {
+                this.#showMissing(deletedText(partition, first, from));
+            } else if (from < to && !this.#query.search) {
+                this.#awaited.set(partition, first);
+            }
+        }
+    }
+
+    #checkGap(partition, found) {
+        const first = this.#awaited.get(partition);
+        this.#awaited.delete(partition);
+        if (found > first) this.#showMissing(`Offset ${first} of partition ${partition} ${GAP}.`);
+    }
+
+    #showMissing(text) {
+        const count = this.missing.childElementCount;
+        if (count > MAX_MISSING) return;
+        this.missing.append(element('p', count < MAX_MISSING ? text : 'Other partitions lack that offset too.'));
+        this.missing.hidden = false;
     }
 
     // Empties the list, and takes what the form asks for.
@@ -169,7 +209,11 @@ class RecordList {
         const asked = askedBy(this.form);
         const formats = formatsOf(asked);
         this.#query = { topic, search: asked.search, ignoreCase: asked.search && !asked.exact, ...formats };
-        this.lineOf = record => recordLine({ topic, formats, listener }, record);
+        const source = { topic, formats, listener, hits: patternOf(this.#query), onWritten: () => this.showWritten() };
+        this.lineOf = record => recordLine(source, record);
+        this.#awaited.clear();
+        this.missing.replaceChildren();
+        this.missing.hidden = true;
         this.#reading = undefined;
         this.#showHeld(false);
         this.lines.replaceChildren();
@@ -189,7 +233,7 @@ class RecordList {
         this.failure.textContent = '';
         this.status.textContent = 'Reading…';
         this.following.ariaPressed = this.progress.hidden = this.stop.hidden = follows;
-        this.more.hidden = this.resending.hidden = true;
+        this.more.hidden = this.resending.hidden = this.saving.hidden = true;
         try {
             await work(job.signal);
         } catch (error) {
@@ -203,7 +247,7 @@ class RecordList {
         this.following.ariaPressed = false;
         this.progress.hidden = this.stop.hidden = true;
         this.more.hidden = !reading || reading.isDone;
-        this.resending.hidden = !reading || this.lines.childElementCount === 0;
+        this.resending.hidden = this.saving.hidden = !reading || this.lines.childElementCount === 0;
         this.status.textContent = [
             counted(this.lines.childElementCount, 'record'),
             reading?.query.search && `${Math.floor(100 * reading.progress)} % searched`,
@@ -217,9 +261,13 @@ class RecordList {
             const record = await reading.step(signal);
             this.progress.value = reading.progress;
             if (record) {
+                this.#checkGap(record.partition, record.offset);
                 this.lines.append(this.lineOf(record));
                 count++;
             }
+        }
+        if (reading.isDone && !reading.skipped && !signal.aborted) {
+            for (const partition of this.#awaited.keys()) this.#checkGap(partition, Infinity);
         }
     }
 
@@ -265,11 +313,13 @@ export function records({ name: topic, parameters, session, signal }) {
     const list = new RecordList(topic, parameters, session.listeners[0], signal);
     list.browse();
     return [
-        topicHead(topic, 'records', button('Produce a record', () => write(topic, () => list.isFollowing || list.browse()), '.primary')),
+        topicHead(topic, 'records',
+            button('Produce a record', () => write(topic, () => list.showWritten()), '.primary')),
         list.form,
         list.failure,
         list.held,
-        card(null, element('div.row.middle', list.status, list.progress, list.stop, list.resending),
+        list.missing,
+        card(null, element('div.row.middle', list.status, list.progress, list.stop, list.saving, list.resending),
             element('div', recordHeadings(), list.lines), list.more),
     ];
 }

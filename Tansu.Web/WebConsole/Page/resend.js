@@ -1,37 +1,27 @@
-// Resends records to a topic piece by piece, after a preview. The broker keeps nothing between two pieces.
+// Resends records to a topic piece by piece, after a preview.
 import { change, get } from './api.js';
-import { agree, ask, element, field, fill, note } from './elements.js';
-import { counted, number } from './format.js';
+import { agree, ask, check, element, field, note } from './elements.js';
+import { counted, number, sentence } from './format.js';
 import { address } from './place.js';
 import { table } from './tables.js';
 import { withoutFlags } from './waiting.js';
+import { copyOf, progressLine, walk } from './walking.js';
 
-const offsetsIn = ranges => ranges.reduce((sum, { from, to }) => sum + Math.max(0, to - from), 0);
+const MAX_LISTED = 5;
 
-function progressLine() {
-    const bar = element('progress', { ariaLabel: 'Progress' });
-    const text = element('span.muted.wide', { role: 'status' });
-    return Object.assign(element('div.row.middle', { hidden: true }, bar, text), { bar, text });
-}
+const isUnsent = ({ from, to }) => from < to;
 
-// Advances the ranges to their ends, or until the line has left the page. `step` returns a piece's `next` and a `text`.
-async function walk(ranges, line, step) {
-    const total = offsetsIn(ranges);
-    line.hidden = false;
-    try {
-        for (const range of ranges) {
-            while (range.from < range.to && line.isConnected) {
-                const { next, text } = await step(range);
-                if (next <= range.from) throw new Error('the broker currently has no free memory for reading records');
-                range.from = next;
-                line.bar.value = 1 - offsetsIn(ranges) / total;
-                fill(line.text, text);
-            }
-        }
-    } finally {
-        line.hidden = true;
-    }
-}
+// Splits the ranges around some records, which are in the order of their offsets.
+const without = (ranges, records) => ranges.flatMap(({ partition, from, to }) => {
+    const cuts = records.filter(one => one.partition === partition && one.offset >= from && one.offset < to);
+    return [from - 1, ...cuts.map(one => one.offset)]
+        .map((before, index) => ({ partition, from: before + 1, to: cuts[index]?.offset ?? to }));
+}).filter(isUnsent);
+
+const rejections = rejected => element('div.banner.warning.stack.tight',
+    rejected.slice(0, MAX_LISTED).map(({ partition, offset, reason }) =>
+        element('p', `Offset ${offset} of partition ${partition}: ${reason}.`)),
+    rejected.length > MAX_LISTED && element('p', `In all, ${counted(rejected.length, 'record')} cannot be resent.`));
 
 // A resend after its preview. It keeps its ranges, so that it can continue after a stop or a failure.
 class Resending {
@@ -46,9 +36,10 @@ class Resending {
         return `${number(this.#resent)} of ${counted(this.total, 'record')} resent`;
     }
 
-    confirm(heading, contents, action) {
+    confirm(heading, contents, action, rejected = []) {
         const line = progressLine();
-        agree(heading, [...contents, line], action, async () => {
+        agree(heading, [...contents, line], action, async ({ skips }) => {
+            if (skips) this.ranges = without(this.ranges, rejected);
             const warn = event => event.preventDefault();
             addEventListener('beforeunload', warn);
             const failure = await walk(this.ranges, line, range => this.#send(range)).catch(error => error);
@@ -58,58 +49,81 @@ class Resending {
     }
 
     async #send(range) {
-        const { next, resent } = await change('POST', 'resend', { ...this.query, ...range });
-        this.#resent += resent;
-        return { next, text: `${this.#status}. Cancel stops.` };
+        try {
+            const { next, resent } = await change('POST', 'resend', { ...this.query, ...range });
+            this.#resent += resent;
+            return { next, text: `${this.#status}. Cancel stops.` };
+        } catch (error) {
+            // A failed request may have sent some records, which must not be sent again.
+            const { resent = 0, remaining = [range] } = error.answer ?? {};
+            this.#resent += resent;
+            const rest = remaining.map(one => ({ ...range, ...one }));
+            this.ranges = this.ranges.flatMap(one => (one === range ? rest : [one]));
+            throw error;
+        }
     }
 
     #showEnd(failure) {
-        const left = this.ranges.filter(({ from, to }) => from < to);
+        const left = this.ranges.filter(isUnsent);
         if (left.length === 0) {
             const [topic] = this.counts.keys();
             const show = async () => { location.hash = address('records', topic); };
             agree('Resent', [element('p', `${this.#status}.`)], 'Show records', show, 'Close');
             return;
         }
-        const mayRepeat = failure && failure.answer?.possibleDuplicates !== 0;
+        const { rejected = [], possibleDuplicates = 1000 } = failure?.answer ?? {};
         this.confirm('Resend interrupted', [
-            failure && element('p', { role: 'alert' }, withoutFlags(failure.message)),
+            rejected.length > 0
+                ? rejections(rejected)
+                : failure && element('p', { role: 'alert' }, sentence(withoutFlags(failure.message))),
             element('p', `${this.#status}. These offsets of ${this.query.topic} remain:`),
             table(left, '', {
                 '#Partition': range => range.partition,
                 '#First offset': range => range.from,
                 '#Last offset': range => range.to - 1,
             }),
-            mayRepeat && element('p.banner.warning',
-                'The last request may have written up to 1,000 of them, which would be sent again.'),
-        ], 'Continue');
+            failure && possibleDuplicates > 0 && element('p.banner.warning',
+                `The last request may have written up to ${number(possibleDuplicates)} of them, `,
+                'which would be sent again.'),
+            rejected.length > 0 && check(`Skip the ${counted(rejected.length, 'rejected record')}`, 'skips', 'true'),
+        ], 'Continue', rejected);
     }
 }
 
+// Counts the records by their targets, and finds the dead letters that have only headers.
+async function preview(query, ranges, line) {
+    const counts = new Map();
+    const empty = [];
+    await walk(copyOf(ranges), line, async range => {
+        const { next, targets, rejected } = await get('resend', { ...query, ...range }).catch(error => {
+            if (!error.answer?.rejected) throw new Error(withoutFlags(error.message));
+            return error.answer;
+        });
+        for (const { topic, records } of targets) counts.set(topic, (counts.get(topic) ?? 0) + records);
+        empty.push(...rejected);
+        return { next, text: 'Counting…' };
+    });
+    return { counts, empty };
+}
+
 // Asks for the target, and counts the records that the query finds in the ranges.
-export function resend(heading, selection, query, wanted) {
+export function resend(heading, selection, query, ranges) {
     const line = progressLine();
     ask(heading, [
-        note(`${selection} Keys, values and headers keep their bytes, and the timestamp is new.`),
+        note(`${selection} Keys, values and headers keep their bytes. The timestamp is new, `,
+            "and Spring's retry count starts again."),
         field('Target topic',
             { name: 'target', placeholder: 'the original topic in the headers', autocapitalize: 'none' }),
         line,
     ], 'Show preview', async ({ target }) => {
         const targeted = { decode: true, readable: true, ...query, target: target.trim() || undefined };
-        const ranges = wanted.map(({ partition, from, to }) => ({ partition, from, to }));
-        const counts = new Map();
-        await walk(structuredClone(ranges), line, async range => {
-            const { next, targets } = await get('resend', { ...targeted, ...range });
-            for (const { topic, records } of targets) counts.set(topic, (counts.get(topic) ?? 0) + records);
-            return { next, text: 'Counting…' };
-        }).catch(error => {
-            throw new Error(withoutFlags(error.message));
-        });
+        const { counts, empty } = await preview(targeted, ranges, line);
         if (!line.isConnected) return;
-        if (counts.size === 0) throw new Error('no record matches');
-        new Resending(targeted, ranges, counts).confirm('Preview', [
+        if (counts.size === 0) throw new Error(empty[0]?.reason ?? 'no record matches, or it was deleted');
+        new Resending(targeted, without(ranges, empty), counts).confirm('Preview', [
             note(`Nothing has changed yet. The records also stay in ${query.topic}, and later ones are not included.`),
             table([...counts], '', { 'Target topic': ([topic]) => topic, '#Records': [([, count]) => count, number] }),
+            empty.length > 0 && [element('p', `This skips ${counted(empty.length, 'record')}:`), rejections(empty)],
         ], 'Resend');
     });
 }

@@ -103,6 +103,8 @@ let tests =
 
         testCase "finds, skips and resends the record of a stuck consumer, from Berlin" (onDirectory "incident")
 
+        testCase "resends past rejected records, deletes keys, and marks and downloads hits" (onDirectory "remedies")
+
         testCase "asks for a login that outlasts a reload, and edits users, ACLs and quotas"
         <| fun () -> withLogin (play "login" ignore)
 
