@@ -11,8 +11,9 @@ internal static class MissingOffsets
 
     /// <summary>Explains an offset within the partition. It may have no next record.</summary>
     public static string Gap(TopicPartition partition, long offset, long? next) =>
-        $"{Place(partition)}: offset {offset} was deleted by compaction, or is an aborted record or a transaction "
-        + "marker" + (next is null ? "" : $"; the next record is at offset {next}");
+        $"{Place(partition)}: offset {offset} was deleted by compaction, "
+        + "or is an aborted record or a transaction marker"
+        + (next is null ? "" : $"; the next record is at offset {next}");
 
     private static string Place(TopicPartition partition) =>
         $"topic {partition.Topic}, partition {partition.Partition}";

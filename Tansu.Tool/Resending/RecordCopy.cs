@@ -22,7 +22,7 @@ internal sealed class RecordCopy
         {
             Rejection = "the dead letter has only headers, and would be resent as an empty record"
                 + (Origin is { Topic: { } topic, Partition: { } partition, Offset: { } offset }
-                    ? $"; its original is at offset {offset} of {topic}:{partition}"
+                    ? $"; its original is in topic {topic}, partition {partition}, at offset {offset}"
                     : "");
         }
 

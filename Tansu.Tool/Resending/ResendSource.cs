@@ -35,7 +35,7 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
     }
 
     /// <summary>Reads up to <paramref name="count"/> records, and checks that `--from OFFSET` has a record.</summary>
-    /// <exception cref="KafkaClientException">That offset is missing, or reading has failed.</exception>
+    /// <exception cref="KafkaClientException">The offset has no record, or reading has failed.</exception>
     public async IAsyncEnumerable<List<RecordCopy>> PreviewAsync(
         ResendRange[] ranges, long count, [EnumeratorCancellation] CancellationToken token)
     {

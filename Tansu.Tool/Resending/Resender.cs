@@ -38,6 +38,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeySampler
     private const int MaxStepRecords = 5000;
 
     private const int MaxReportedRejections = 4;
+    private const int MaxListedRejections = 100;
 
     private readonly SortedDictionary<string, ResendTarget> _targets = new(StringComparer.Ordinal);
     private readonly List<(int Partition, long Offset, string Reason)> _rejected = [];
@@ -106,7 +107,9 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeySampler
 
         if (_rejected.Count > MaxReportedRejections)
         {
-            output.Fail($"in all, {_rejected.Count} records cannot be resent");
+            var further = _rejected.Skip(MaxReportedRejections).Select(static one => $"{one.Partition}:{one.Offset}");
+            output.Fail($"in all, {_rejected.Count} records cannot be resent; the next are "
+                + string.Join(", ", further.Take(MaxListedRejections)));
         }
     }
 

@@ -44,7 +44,7 @@ async function rejected(user, producer) {
     await press('Resend');
     await see(/^Offset 17 of partition 0: topic orders rejected it/);
     await check(user, 'rejected');
-    await page.getByLabel('Skip the 1 rejected record').check();
+    await page.getByLabel('Skip 1 rejected record').check();
     await press('Continue');
     await see(/^59 of 60 records resent.$/);
     await press('Close');
@@ -62,7 +62,7 @@ async function onlyHeaders(user, producer) {
     await see('3 records');
     await resendAll(user, '');
     await row('jobs 2');
-    await see(/^Offset 1 of partition 0: the dead letter has only headers.* offset 7 of jobs:2/);
+    await see(/^Offset 1 of partition 0: the dead letter has only headers.* jobs, partition 2, at offset 7/);
     await check(user, 'headers');
     await press('Resend');
     await see(/^2 of 2 records resent.$/);
@@ -147,6 +147,8 @@ async function hits(user, producer) {
 
 async function missing(user, producer, admin) {
     const { page, see } = user;
+    // KafkaJS deletes records only after it has loaded the topic's metadata.
+    await admin.fetchTopicOffsets('names');
     await admin.deleteTopicRecords({ topic: 'names', partitions: [{ partition: 1, offset: '60' }] });
     for (const address of ['record?offset=42', 'record?from=42', 'records?start=offset&first=42']) {
         await page.goto('/#audit');

@@ -85,7 +85,7 @@ class Resending {
             failure && possibleDuplicates > 0 && element('p.banner.warning',
                 `The last request may have written up to ${number(possibleDuplicates)} of them, `,
                 'which would be sent again.'),
-            rejected.length > 0 && check(`Skip the ${counted(rejected.length, 'rejected record')}`, 'skips', 'true'),
+            rejected.length > 0 && check(`Skip ${counted(rejected.length, 'rejected record')}`, 'skips', 'true'),
         ], 'Continue', rejected);
     }
 }
