@@ -23,7 +23,8 @@ type Group = {
     Generation: int
     /// The members by id.
     Members: Map<string, GroupMember>
-    /// Members that have left while their ids were still new. Such an id must not join again.
+    /// Members that have left while their ids were still new, or that a reset has removed. A classic member must not
+    /// join with such an id again, and others not at once.
     Departed: string[]
     /// The committed offsets. Those of a topic are deleted with it.
     Offsets: ImmutableDictionary<TopicPartition, CommittedOffset>

@@ -56,6 +56,11 @@ type GroupCommand =
     /// OffsetCommit of the versions 2 to 4 with a retention time.
     | CommitWithRetention of commit: GroupCommit * retentionMs: int64
 
+    // Tansu's own operations.
+
+    /// Sets offsets and removes all members, which then rejoin at those offsets.
+    | ResetAndRejoin of offsets: OffsetToCommit[]
+
 /// The events of a group.
 type GroupEvent =
     // The classic protocol.
@@ -82,7 +87,7 @@ type GroupEvent =
     /// The members or their topics have changed, so that a new assignment is needed. Also sets the generation of a
     /// group that becomes classic.
     | EpochRaised of epoch: int
-    /// Members have left whose ids are still new.
+    /// Members have left whose ids are still new, or a reset has removed them.
     | MembersDeparted of memberIds: string[]
     /// Members left, or gave no sign of life.
     | MembersRemoved of memberIds: string[]

@@ -71,6 +71,10 @@ module GroupRules =
         let isThere = group.IsSome && not (Group.isForgotten known)
 
         match command with
+        | AskConsumers(ConsumerCommand.Heartbeat beat as asked) ->
+            GroupRejoin.heartbeat context.NowMs beat known (fun () -> ConsumerRules.decide context known asked)
+        | AskStreams(StreamsCommand.Heartbeat beat as asked) ->
+            GroupRejoin.heartbeat context.NowMs beat.Common known (fun () -> StreamsRules.decide context known asked)
         | AskConsumers command -> ConsumerRules.decide context known command
         | Join request when known.Kind.IsConsumers && not known.Members.IsEmpty -> Migration.join context request known
         | Join request when not (GroupKinds.yieldsToClassic known) ->
@@ -86,11 +90,17 @@ module GroupRules =
         | CommitWithRetention(commit, _)
         | CommitOffsets commit when not isThere && commit.Generation >= 0 ->
             GroupChange.refused (GroupRefused GroupIdNotFound)
+        | CommitWithRetention(commit, _)
+        | CommitOffsets commit when GroupRejoin.isLate context.NowMs commit.MemberId known ->
+            GroupChange.refused (GroupRefused UnknownMemberId)
+        | CommitInTransaction commit when GroupRejoin.isLate context.NowMs commit.MemberId known ->
+            GroupChange.refused (GroupRefused UnknownMemberId)
         | CommitInTransaction commit when not isThere && commit.Generation >= 0 ->
             GroupChange.refused (GroupRefused IllegalGeneration)
         | CommitInTransaction commit -> GroupOffsets.commitInTransaction settings context.IsDeleted commit known
         | CommitOffsets commit -> GroupOffsets.commit context commit known
         | CommitWithRetention(commit, retentionMs) -> GroupOffsets.commitWithRetention context retentionMs commit known
+        | ResetAndRejoin offsets -> GroupRejoin.reset context offsets known
         | ExpireOffsets partitions -> GroupOffsets.expireUnread settings context.NowMs partitions known
         | DeleteOffsets _
         | DeleteGroup when not isThere -> GroupChange.refused (GroupRefused GroupIdNotFound)

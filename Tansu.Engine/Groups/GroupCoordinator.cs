@@ -142,6 +142,11 @@ public sealed class GroupCoordinator
             return withId;
         }
 
+        if (GroupRejoin.joinDelayMs(_replica.NowMs, join, Known(groupId)) is > 0 and var delayMs)
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(delayMs), _options.TimeProvider, cancellationToken);
+        }
+
         var reply = await AskUnlessPausedAsync(groupId, command, timeout, disconnect);
         if (reply is not GroupReply.JoinAwaits awaits)
         {

@@ -29,8 +29,8 @@ internal sealed class GroupTimer(GroupCoordinatorOptions options)
         lock (_lock)
         {
             var groups = newest();
-            var withMembers = groups.Where(static one => !one.Value.Members.IsEmpty).Select(static one => one.Key);
-            foreach (var groupId in _watches.Keys.Union(withMembers).ToArray())
+            var active = groups.Where(static one => !one.Value.Members.IsEmpty || GroupModule.isPreparing(one.Value));
+            foreach (var groupId in _watches.Keys.Union(active.Select(static one => one.Key)).ToArray())
             {
                 Learn(groupId, groups.GetValueOrDefault(groupId));
             }

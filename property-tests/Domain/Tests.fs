@@ -38,6 +38,7 @@ let tests =
         GroupSyncs.tests
         GroupCommits.tests
         GroupRetries.tests
+        GroupRejoins.tests
         GroupLaws.tests
         Assignments.tests
         ConsumerHeartbeats.tests

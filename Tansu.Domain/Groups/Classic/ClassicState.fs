@@ -19,12 +19,19 @@ module internal ClassicState =
         | CompletingRebalance -> "CompletingRebalance"
         | Stable -> "Stable"
 
+    /// The time for which a group waits for the members that a reset has removed: the clients' usual session timeout.
+    [<Literal>]
+    let private RejoinMs = 45_000
+
     /// A phase lasts at most for the longest rebalance timeout of all members.
     let timeouts (initialDelayMs: int) (classic: ClassicGroup) (group: Group) =
         let longestMs () =
             Map.fold (fun longest _ (one: GroupMember) -> max longest one.RebalanceTimeoutMs) 0 group.Members
 
         match classic.Phase with
+        | PreparingRebalance _ when group.Members.IsEmpty -> [|
+            { AfterMs = RejoinMs; Command = EndJoin(classic.PhaseEntry, classic.LastJoinEntry) }
+          |]
         | PreparingRebalance isInitial -> [|
             { AfterMs = longestMs (); Command = EndJoin(classic.PhaseEntry, -1L) }
 
@@ -215,7 +222,7 @@ module internal ClassicState =
         | ValueNone -> ValueNone
 
     /// The refusal of a commit. Unlike OffsetCommit, TxnOffsetCommit need not name a member, and may come while the
-    /// leader assigns.
+    /// leader assigns. It must name one while the group waits for the members that a reset has removed.
     let commitProblem (committer: Committer) (classic: ClassicGroup) (group: Group) =
         let claimsMembership =
             committer.Epoch >= 0
@@ -225,7 +232,7 @@ module internal ClassicState =
         if committer.Epoch < 0 && classic.Phase.IsEmpty then
             ValueNone
         elif not claimsMembership then
-            if committer.IsTransactional then
+            if committer.IsTransactional && not group.Members.IsEmpty then
                 ValueNone
             else
                 ValueSome UnknownMemberId

@@ -13,7 +13,7 @@ open Tansu.PropertyTests.Handlers.GroupRig
 open Tansu.PropertyTests.Handlers.GroupRequests
 
 /// Sends a heartbeat if the flag says that the client is a member, and otherwise joins.
-type private Client = Node -> bool -> Task<ErrorCode>
+type Client = Node -> bool -> Task<ErrorCode>
 
 let private classicOf (topic: char) instanceId () : Client =
     let subscribe (request: JoinGroupRequest) =
@@ -81,7 +81,7 @@ let private streams () : Client =
             return response.ErrorCode
         }
 
-let private expect (expected: ErrorCode) (message: string) (asking: Task<ErrorCode>) =
+let expect (expected: ErrorCode) (message: string) (asking: Task<ErrorCode>) =
     task {
         let! error = asking
         Expect.equal error expected message
@@ -173,7 +173,7 @@ let private undisturbed (client: unit -> Client) (name: string) (_: Rig) (one: N
         do! client one true |> expect ErrorCode.None "the heartbeat"
     }
 
-let private kinds = [
+let kinds = [
     "classic", classic
     "static classic", classicOf 't' (Some "i")
     "consumer", consumer ignore

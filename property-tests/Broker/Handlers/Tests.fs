@@ -63,6 +63,7 @@ let tests =
         StreamsGroups.tests
         ConsumerGroups.tests
         GroupPauses.tests
+        GroupRejoins.tests
         ShareQueues.tests
         ShareGrowth.tests
         ShareLimits.tests
