@@ -149,10 +149,10 @@ module internal ClientCommands =
                 "seconds"
                 "Sample again after this time, and report whether each group is catching up or falling behind."
         ]
-        command "group reset-offsets" "Set the committed offsets of consumer groups that have no active members." [
-            flag "" "name" "The group, which must have no active members; may be repeated."
+        command "group reset-offsets" "Set the committed offsets of consumer groups, to replay or skip records." [
+            flag "" "name" "The group, which must have no active members unless you add --rejoin; may be repeated."
             scope
-            flag "--all-topics" "" "All topics for which the group has committed offsets."
+            flag "--all-topics" "" "All topics for which the group, or that of --to-group, has committed offsets."
             flag "--to-earliest" "" "Reset to the earliest offset of each partition."
             flag "--to-latest" "" "Reset to the latest offset of each partition, skipping all records."
             flag
@@ -170,6 +170,11 @@ module internal ClientCommands =
                 "duration"
                 "Reset to the first record that is at most this old, such as 90m, 7d or PT1H30M."
             flag "--at" "time" $"Reset to the offsets that the group had committed (Tansu only) {pastTimes}"
+            flag "--to-group" "name" "Copy the committed offsets of this group, which may be running."
+            flag
+                "--rejoin"
+                ""
+                "Reset a running group: its members lose their partitions, and rejoin at the new offsets (Tansu only)."
             execute
             flag "--dry-run" "" "Only show the new offsets. This is the default."
         ]
@@ -614,7 +619,9 @@ module internal ClientCommands =
           ]
         | "group reset-offsets" -> [
             "tansu group reset-offsets shop --topic orders --to-earliest --execute"
+            "tansu group reset-offsets shop --topic orders:1 --to-offset 43 --rejoin --execute"
             "tansu group reset-offsets shop --all-topics --at -10m --execute"
+            "tansu group reset-offsets shop-v2 --all-topics --to-group shop --execute"
           ]
         | "cat resend" -> [
             "tansu cat resend orders-dlt --search TimeoutException --execute"

@@ -382,6 +382,7 @@ module internal ClientReading =
                 | "--shift-by" -> Some(ShiftBy(valued flag wholeNumber64 text))
                 | "--by-duration" -> Some(ByDuration(valued flag duration text))
                 | "--at" -> Some(CommittedAt(valued flag pastTime text))
+                | "--to-group" -> Some(CommittedBy text)
                 | _ -> None)
 
         match given with
@@ -389,7 +390,7 @@ module internal ClientReading =
         | _ ->
             refuse
                 "exactly one of --to-earliest, --to-latest, --to-current, --to-offset, --to-datetime, --shift-by, \
-                 --by-duration and --at is required"
+                 --by-duration, --at and --to-group is required"
 
     let private resetOffsets typed =
         let groups = named "group" typed
@@ -398,7 +399,7 @@ module internal ClientReading =
         if (topics.Length > 0) = has "--all-topics" typed then
             refuse "either --topic or --all-topics is required"
 
-        ResetOffsets(groups, topics, target typed, has "--execute" typed)
+        ResetOffsets(groups, topics, target typed, has "--execute" typed, has "--rejoin" typed)
 
     let private deleteOffsets typed =
         let group = theOnly "group" typed

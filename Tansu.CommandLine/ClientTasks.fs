@@ -98,6 +98,8 @@ type ResetTarget =
     | ByDuration of milliseconds: int64
     /// The offset that the group had committed at a moment of a Tansu cluster's history.
     | CommittedAt of time: PastTime
+    /// The offset that another group has committed.
+    | CommittedBy of source: string
 
 /// The tasks of `tansu topic`.
 [<NoComparison>]
@@ -123,8 +125,13 @@ type GroupTask =
     /// Describe groups; all of them if no name is given.
     | DescribeGroups of groups: string array * onlyMembers: bool
     /// Reset offsets; without topics, those of all partitions with a committed offset. Only prints the plan unless
-    /// `execute` is set.
-    | ResetOffsets of groups: string array * topics: TopicScope array * target: ResetTarget * execute: bool
+    /// `execute` is set. With `rejoin`, a group may have members.
+    | ResetOffsets of
+        groups: string array *
+        topics: TopicScope array *
+        target: ResetTarget *
+        execute: bool *
+        rejoin: bool
     | DeleteGroups of groups: string array
     | DeleteOffsets of group: string * topics: TopicScope array
     /// Describe groups twice, and say whether they gain or fall back.

@@ -70,7 +70,7 @@ module internal Completion =
 
         match previous, flags |> List.tryFind (fun flag -> flag.Flag = previous && previous <> "") with
         | ("--topic" | "-t"), _ -> names "topic"
-        | ("--group" | "-g"), _ -> names "group"
+        | ("--group" | "-g" | "--to-group"), _ -> names "group"
         | (ClientCommands.Profile | "--from-profile" | "--to-profile"), _ -> names "profile"
         | _, Some flag when flag.Value.Contains '|' -> words (List.ofArray (flag.Value.Split '|'))
         | _, Some flag when flag.Value <> "" -> Words []

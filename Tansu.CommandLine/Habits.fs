@@ -141,7 +141,10 @@ module internal Habits =
         | "alter-config"
         | "add-partitions" -> [ "alter" ]
         | "trim-prefix" -> [ "delete-records" ]
-        | "seek" -> [ "reset-offsets" ]
+        | "seek"
+        | "copy-offsets" -> [ "reset-offsets" ]
+        | "--from-group"
+        | "--copy-from" -> [ "--to-group" ]
         | "--set" -> [ "--config" ]
         | "--offset" -> [ "--from" ]
         | "--grep"

@@ -34,5 +34,5 @@ internal static class AccessWiring
 
     /// <summary>Creates the entry point of Tansu's own operations.</summary>
     public static OperationRequests OperationsOf(BrokerCore broker, ISurveyor? surveyor) =>
-        new(ClusterOf(broker), new TopicAccess(CommonOf(broker)), broker.Lags, broker.Jobs, surveyor);
+        new(ClusterOf(broker), new(CommonOf(broker)), new(CommonOf(broker)), broker.Lags, broker.Jobs, surveyor);
 }

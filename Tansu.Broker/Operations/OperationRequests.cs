@@ -10,11 +10,16 @@ namespace Tansu.Broker.Operations;
 
 /// <summary>Finds operations in the requests for configurations, and gives them to the service.</summary>
 internal sealed class OperationRequests(
-    ClusterAccess access, TopicAccess topics, LagWatch lags, OperationJobs jobs, ISurveyor? surveyor)
+    ClusterAccess access,
+    TopicAccess topics,
+    GroupAccess groups,
+    LagWatch lags,
+    OperationJobs jobs,
+    ISurveyor? surveyor)
 {
     /// <summary>Creates the service for one request.</summary>
     public OperationService ServiceFor(RequestContext context, bool mayStartChange) =>
-        new(access, topics, lags, jobs, surveyor, context, mayStartChange);
+        new(access, topics, groups, lags, jobs, surveyor, context, mayStartChange);
 
     /// <summary>Answers an operation, or tells how far a change is; null if the request has no operation.</summary>
     public async Task<DescribeConfigsResponse?> TryDescribeAsync(

@@ -17,6 +17,7 @@ namespace Tansu.Broker.Operations;
 /// </summary>
 /// <param name="access">The cluster.</param>
 /// <param name="topics">The topics.</param>
+/// <param name="groups">The groups.</param>
 /// <param name="lags">The time lags of groups.</param>
 /// <param name="jobs">The operations that outlast their requests.</param>
 /// <param name="surveyor">Asks all brokers; null for a broker that answers no surveys.</param>
@@ -25,6 +26,7 @@ namespace Tansu.Broker.Operations;
 internal sealed class OperationService(
     ClusterAccess access,
     TopicAccess topics,
+    GroupAccess groups,
     LagWatch lags,
     OperationJobs jobs,
     ISurveyor? surveyor,
@@ -69,6 +71,9 @@ internal sealed class OperationService(
             Survey survey => new(await SurveyAsync(SurveyWork.QuestionOf(survey))),
             CloseConnection close => await CloseAsync(call, Enter(Operation.Alter, "closing a connection"), close),
             ReadLagTimes read => new(await LagWork.ReadAsync(topics, lags, context, read)),
+            ResetAndRejoin { Executes: false } => new(new RejoinReport(0)),
+            ResetAndRejoin reset => await FollowAsync(
+                call, JobOf(call, RejoinWork.Kind, new RejoinWork(groups, topics, context, reset).Prepare(), out _)),
             ListTables => new(await ListTablesAsync()),
             PreviewTable preview => new(await PreviewWork.RunAsync(topics, context, preview)),
             DescribeStandby =>
@@ -201,8 +206,13 @@ internal sealed class OperationService(
 
     private OperationJob JobOf(
         OperationCall call, AdminScope admin, JobKind kind, Func<OperationJob, Task<object>> start, out bool isNew) =>
-        call.Operation.Changes && admin.Cluster.IsReadOnly ? throw OperationRefusal.Of(ReadOnlyStoreException.Reason)
-        : call.Operation.Changes && !mayStartChange && !jobs.Knows(call)
+        call.Operation.Changes && admin.Cluster.IsReadOnly
+            ? throw OperationRefusal.Of(ReadOnlyStoreException.Reason)
+            : JobOf(call, kind, start, out isNew);
+
+    private OperationJob JobOf(
+        OperationCall call, JobKind kind, Func<OperationJob, Task<object>> start, out bool isNew) =>
+        call.Operation.Changes && !mayStartChange && !jobs.Knows(call)
             ? throw OperationRefusal.Of(ErrorCode.ResourceNotFound, "this broker has not started the change")
             : jobs.GetOrStart(call, kind, start, out isNew) ?? throw OperationRefusal.Of(kind.Crowded);
 

@@ -47,12 +47,13 @@ internal sealed class ApiPermissions
         ["CreateAcls"] = Of(Cluster(Operation.Alter)),
         ["DeleteAcls"] = Of(Cluster(Operation.Alter)),
 
-        // Only Tansu's own operations need Alter, or Read on a topic.
+        // Only Tansu's own operations need Alter or Read, here and in IncrementalAlterConfigs.
         ["DescribeConfigs"] = Of(
             Topic(Operation.DescribeConfigs),
             Topic(Operation.Read),
             Topic(Operation.Describe),
             Group(Operation.DescribeConfigs),
+            Group(Operation.Read),
             Group(Operation.Describe),
             Cluster(Operation.Describe),
             Cluster(Operation.DescribeConfigs),
@@ -60,7 +61,10 @@ internal sealed class ApiPermissions
         ["AlterConfigs"] = Of(Topic(Operation.AlterConfigs), Group(Operation.AlterConfigs), Cluster(Operation.AlterConfigs)),
         ["IncrementalAlterConfigs"] = Of(
             Topic(Operation.AlterConfigs),
+            Topic(Operation.Read),
             Group(Operation.AlterConfigs),
+            Group(Operation.Read),
+            Group(Operation.Describe),
             Cluster(Operation.AlterConfigs),
             Cluster(Operation.Alter)),
         ["AlterReplicaLogDirs"] = Of(Cluster(Operation.Alter)),

@@ -13,6 +13,7 @@ namespace Tansu.Client.Operations;
 [JsonDerivedType(typeof(Survey), "survey")]
 [JsonDerivedType(typeof(CloseConnection), "close-connection")]
 [JsonDerivedType(typeof(ReadLagTimes), "lag-times")]
+[JsonDerivedType(typeof(ResetAndRejoin), "reset-and-rejoin")]
 [JsonDerivedType(typeof(ListTables), "tables")]
 [JsonDerivedType(typeof(PreviewTable), "table-preview")]
 [JsonDerivedType(typeof(PlanErasure), "erase-plan")]

@@ -5,7 +5,7 @@ namespace Tansu.Client.Operations;
 
 /// <summary>
 /// The form in which operations travel: a resource of Kafka's APIs for configurations. Its name is the call's id, and
-/// its only key the operation in JSON. See docs/decisions/0012-dumps-through-describe-configs.md.
+/// its keys the operation in JSON. See docs/decisions/0012-dumps-through-describe-configs.md.
 /// </summary>
 internal static class OperationForm
 {
@@ -15,9 +15,18 @@ internal static class OperationForm
     /// <summary>A string of the protocol has at most 32,767 bytes, and a character takes up to three.</summary>
     private const int ItemCharacters = 10_000;
 
-    /// <summary>Writes a call.</summary>
-    public static Resource ResourceOf(OperationCall call) =>
-        ResourceOf(OperationType, call.Id.ToString(), OperationJson.Write(call.Operation));
+    /// <summary>Writes a call. Brokers before 0.8.0 accept only one key, so a call is cut only if it must be.</summary>
+    public static Resource ResourceOf(OperationCall call)
+    {
+        var text = OperationJson.Write(call.Operation);
+        var resource = ResourceOf(OperationType, call.Id.ToString(), text);
+        if (System.Text.Encoding.UTF8.GetByteCount(text) > short.MaxValue)
+        {
+            resource.ConfigurationKeys = [.. text.Chunk(ItemCharacters).Select(static piece => new string(piece))];
+        }
+
+        return resource;
+    }
 
     /// <summary>Makes a resource with one key.</summary>
     public static Resource ResourceOf(sbyte type, string name, string key) =>
@@ -26,7 +35,7 @@ internal static class OperationForm
     /// <summary>Reads a call.</summary>
     /// <exception cref="FormatException">The name is no id, or the keys are no operation of this version.</exception>
     public static OperationCall CallOf(string name, string[]? keys) => new(
-        OperationJson.Read<ClusterOperation>(keys is [var key] ? key : null),
+        OperationJson.Read<ClusterOperation>(string.Concat(keys ?? [])),
         Guid.TryParse(name, out var id) ? id : throw new FormatException("the name is not a valid id"));
 
     /// <summary>Writes an answer. A dump's text travels beside the JSON: escaping would multiply its memory.</summary>

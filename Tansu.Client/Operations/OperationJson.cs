@@ -61,4 +61,5 @@ internal static class OperationJson
 [JsonSerializable(typeof(DeletedTopicReport[]))]
 [JsonSerializable(typeof(PastOffsetReport[]))]
 [JsonSerializable(typeof(RestoredTopicReport))]
+[JsonSerializable(typeof(RejoinReport))]
 internal sealed partial class OperationTypes : JsonSerializerContext;

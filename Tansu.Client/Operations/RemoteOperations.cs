@@ -26,6 +26,10 @@ internal sealed class RemoteOperations(KafkaClient client)
                 Erase => new($"the broker does not support erasure: {reason}", isRetriable: false),
                 ReadAudit => new($"the broker keeps no audit trail: {reason}", isRetriable: false),
                 ListTables => new($"the broker does not support tables: {reason}", isRetriable: false),
+                ResetAndRejoin => new(
+                    $"--rejoin needs Tansu 0.8.0 or later, and the broker does not support it: {reason}. "
+                        + "Stop the consumers, and run the command without --rejoin",
+                    isRetriable: false),
                 DescribeHistory or SetHistoryLength or ListDeletedTopics or ReadPastOffsets or RestoreTopic =>
                     new(new KafkaError(ErrorCode.UnsupportedVersion, "the broker does not support point-in-time "
                         + $"recovery: {reason}")),
@@ -50,7 +54,8 @@ internal sealed class RemoteOperations(KafkaClient client)
         {
             ResourceType = resource.ResourceType,
             ResourceName = resource.ResourceName,
-            Configs = [new() { Name = "operation", Value = resource.ConfigurationKeys![0] }],
+            Configs = Array.ConvertAll(resource.ConfigurationKeys!, static piece =>
+                new IncrementalAlterConfigsRequest.AlterableConfig { Name = "operation", Value = piece }),
         };
         var response = await connection.AskAsync(
             new IncrementalAlterConfigsRequest { Resources = [started] }, cancellationToken);

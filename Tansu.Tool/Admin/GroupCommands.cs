@@ -24,8 +24,10 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
         GroupTask.ListReaders list => ListAsync(list.topic, list.states, list.types, list.withLag, cancellationToken),
         GroupTask.DescribeGroups describe => DescribeAsync(describe.groups, describe.onlyMembers, cancellationToken),
         GroupTask.WatchGroups watch => WatchAsync(watch.groups, watch.seconds, cancellationToken),
-        GroupTask.ResetOffsets reset => new OffsetReset(client, output, reset.execute).RunAsync(
-            reset.groups, reset.topics, reset.target, cancellationToken),
+        GroupTask.ResetOffsets reset => new OffsetReset(client, output, reset.execute)
+        {
+            Rejoining = reset.rejoin ? new(client) : null,
+        }.RunAsync(reset.groups, reset.topics, reset.target, cancellationToken),
         GroupTask.DeleteGroups delete => DeleteAsync(delete.groups, cancellationToken),
         GroupTask.DeleteOffsets delete => DeleteOffsetsAsync(delete.group, delete.topics, cancellationToken),
         _ => throw new ArgumentOutOfRangeException(nameof(task)),

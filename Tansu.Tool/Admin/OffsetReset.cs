@@ -1,4 +1,5 @@
 using Tansu.Client;
+using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Tool.Terminal;
@@ -17,10 +18,16 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
     /// <summary>The moment of `--at`, which is the same for all groups.</summary>
     private long? _momentMs;
 
+    /// <summary>The offsets of `--to-group`, which are the same for all groups.</summary>
+    private Dictionary<TopicPartition, long>? _copied;
+
     /// <summary>Finds the offsets of `--at`.</summary>
     public PastOffsets Past { get; init; } = new(client, output);
 
-    /// <summary>Gets each group's new offsets, except for share groups, whose resets the broker audits.</summary>
+    /// <summary>Resets groups that may have members (`--rejoin`); null to commit as any Kafka client does.</summary>
+    public OperationClient? Rejoining { get; init; }
+
+    /// <summary>Gets each group's new offsets, unless the broker audits them: for a share group or a rejoin.</summary>
     public Func<string, Row[], Task>? OnCommitted { get; init; }
 
     /// <summary>Resets groups. Each is reset as a whole, or not at all if there is a problem with it.</summary>
@@ -28,9 +35,20 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
     public async Task RunAsync(string[] groups, TopicScope[] topics, ResetTarget target, CancellationToken cancellationToken)
     {
         var done = new List<Done>();
+        if (Rejoining is not null)
+        {
+            // A plan must not promise what the broker cannot do.
+            await Rejoining.RunAsync(new ResetAndRejoin("", [], Executes: false), cancellationToken);
+        }
 
-        // Searching by time or in the past is slow, so pipelined requests could time out.
-        var atOnce = target is ResetTarget.CommittedAt || _lookup.TimeOf(target) is not null ? 1 : Pipelining.MaxAtOnce;
+        if (target is ResetTarget.CommittedBy copy)
+        {
+            _copied = await new CopiedOffsets(client, output).FindAsync(copy.source, topics, cancellationToken);
+        }
+
+        // Searches by time or in the past, and the broker's jobs, are slow, so pipelined requests could time out.
+        var isSlow = Rejoining is not null || target is ResetTarget.CommittedAt || _lookup.TimeOf(target) is not null;
+        var atOnce = isSlow ? 1 : Pipelining.MaxAtOnce;
         var resets = client.PipelineAsync(groups, one => ResetAsync(one, topics, target, cancellationToken), atOnce);
         await foreach (var (group, reset) in resets)
         {
@@ -49,7 +67,7 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         }
 
         var table = new TextTable("GROUP", "TOPIC", "PARTITION", "COMMITTED", "NEW");
-        foreach (var (group, rows, _) in done)
+        foreach (var (group, rows, _, _) in done)
         {
             foreach (var row in Array.FindAll(rows, row => row.Error is null))
             {
@@ -61,10 +79,19 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         output.Table(table);
         var created = done.FindAll(group => group.IsNew && Array.Exists(group.Rows, row => row.Error is null));
         var hints = client.PipelineAsync(created, one => NameHints.ForGroupAsync(client, one.Group, cancellationToken));
-        await foreach (var ((group, _, _), hint) in hints)
+        await foreach (var ((group, _, _, _), hint) in hints)
         {
             var news = execute ? "did not exist, and was created" : "does not exist, and would be created";
             output.Line($"Group {group} {news}.{await hint}");
+        }
+
+        foreach (var (group, _, _, members) in done.FindAll(static one => one.Members > 0))
+        {
+            var counted = members == 1 ? "1 member" : $"{members} members";
+            output.Line(execute
+                ? $"Removed {counted} from group {group}. Consumers rejoin at these offsets, usually within 15 s."
+                : $"This would remove {counted} from group {group}. Consumers then rejoin at these offsets, and "
+                    + "repeat the uncommitted records of their other partitions.");
         }
 
         if (output.Columns is not null && _lookup.TimeOf(target) is { } timeMs
@@ -85,6 +112,7 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             {
                 json.WriteString("group", group.Group);
                 json.WriteBoolean("newGroup", group.IsNew);
+                json.WriteNumber("removedMembers", group.Members);
                 json.WriteObjects("partitions", group.Rows, row =>
                 {
                     json.WriteString("topic", row.Partition.Topic);
@@ -99,19 +127,30 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
 
     private async Task<Done> ResetAsync(string group, TopicScope[] topics, ResetTarget target, CancellationToken token)
     {
-        var type = await TypeWithoutMembersAsync(group, token);
+        var (type, members) = await CheckMembersAsync(group, token);
         var (past, wasShare) = target is ResetTarget.CommittedAt asOf
             ? await Past.FindAsync(group, topics, _momentMs ??= MomentOf(asOf), token)
             : default;
         var isShare = type is null ? wasShare : type == KafkaAdmin.ShareType;
-        var rows = await PlanAsync(group, isShare, topics, target, past, token);
+        var rows = await PlanAsync(group, isShare, topics, target, past ?? _copied, token);
         if (rows.Length == 0)
         {
             throw new NotResettableException(past is null ? "no committed offsets" : "no matching offsets at that "
                 + "point in time");
         }
 
-        return new Done(group, execute ? await CommitAsync(group, isShare, rows, token) : rows, IsNew: type is null);
+        if (execute && Rejoining is not null && !isShare)
+        {
+            var offsets = Array.ConvertAll(
+                rows, static row => new NewOffset(row.Partition.Topic, row.Partition.Partition, row.After));
+            members = (await Rejoining.RunAsync(new ResetAndRejoin(group, offsets, Executes: true), token)).Members;
+        }
+        else if (execute)
+        {
+            rows = await CommitAsync(group, isShare, rows, token);
+        }
+
+        return new Done(group, rows, IsNew: type is null, members);
     }
 
     /// <summary>Finds a group's new offsets. The offsets in `past`, if given, replace topics and target.</summary>
@@ -181,26 +220,31 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         return results;
     }
 
-    // Throws for a group with members. A group that does not exist has no type: committed offsets create it.
-    private async Task<string?> TypeWithoutMembersAsync(string groupId, CancellationToken cancellationToken)
+    // Throws for members that prevent the reset. A group that does not exist has no type: committed offsets create it.
+    private async Task<(string? Type, int Members)> CheckMembersAsync(string groupId, CancellationToken token)
     {
         try
         {
-            var group = await _admin.DescribeGroupAsync(groupId, cancellationToken);
-            if (group.State is not ("Empty" or "Dead"))
+            var group = await _admin.DescribeGroupAsync(groupId, token);
+            var isShare = group.Type == KafkaAdmin.ShareType;
+            if (group.State is "Empty" or "Dead" || (Rejoining is not null && !isShare))
             {
-                var clients = group.Members.Select(static one => $"{one.ClientId} at {one.Host.TrimStart('/')}");
-                throw new NotResettableException(
-                    $"it has {group.Members.Count} members and is in state {group.State}: stop them first "
-                    + $"({ValueText.Listed([.. clients.Distinct()])}), try again, and then restart them. "
-                    + "A consumer that was killed remains a member until its session times out");
+                return (group.Type, group.Members.Count);
             }
 
-            return group.Type;
+            var clients = group.Members.Select(static one => $"{one.ClientId} at {one.Host.TrimStart('/')}");
+            var problem = group.Members.Count == 0
+                ? $"it is in state {group.State}, and waits for members to join: try again in a minute"
+                : $"it has {group.Members.Count} members and is in state {group.State}: stop them first "
+                    + $"({ValueText.Listed([.. clients.Distinct()])}), try again, and then restart them. "
+                    + "A consumer that was killed remains a member until its session times out";
+            throw new NotResettableException(problem + (isShare
+                ? ". The members of a share group cannot rejoin at new offsets"
+                : ". On Tansu, --rejoin resets a running group"));
         }
         catch (KafkaClientException failure) when (failure.Code == ErrorCode.GroupIdNotFound)
         {
-            return null;
+            return (null, 0);
         }
     }
 
@@ -216,7 +260,7 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
     /// <summary>A problem of a group that prevents its reset, and that no broker has reported.</summary>
     internal sealed class NotResettableException(string message) : Exception(message);
 
-    private sealed record Done(string Group, Row[] Rows, bool IsNew);
+    private sealed record Done(string Group, Row[] Rows, bool IsNew, int Members);
 
     /// <summary>The committed and the new offset of a partition.</summary>
     internal sealed record Row(TopicPartition Partition, long? Before, long After, KafkaError? Error);

@@ -45,8 +45,8 @@ internal sealed class StalledPartitions(KafkaClient client, CommandOutput output
             var (topic, partition) = oldest.Partition;
             output.Notice("to read the first uncommitted record: "
                 + $"tansu cat consume -t {ShellWord(topic)} -p {partition} -o {offset} -n 1 --details");
-            output.Notice("to skip it, stop the consumers and run: tansu group reset-offsets "
-                + $"{ShellWord(group.Id)} -t {ShellWord(topic)}:{partition} --to-offset {offset + 1}");
+            output.Notice("to skip it: tansu group reset-offsets "
+                + $"{ShellWord(group.Id)} -t {ShellWord(topic)}:{partition} --to-offset {offset + 1} --rejoin");
         }
     }
 

@@ -47,9 +47,13 @@ internal sealed class ClusterCalls(
         RecordWriting Writing() => new(connection, request, answer, audit, maxBytes);
         Task RunCommandAsync(KafkaClient client, CancellationToken token) =>
             ClusterCommand.RunAsync(client, TaskOf(request), answer.AsOutput(), token);
+        var rejoining = request.Parameter("rejoin") == "true" ? operations : null;
         Task ResetAsync(KafkaClient client, CancellationToken token) =>
-            new OffsetReset(client, answer.AsOutput(), executes) { OnCommitted = audit.RecordResetAsync }
-                .RunAsync([request.Required("group")], ScopeOf(request), TargetOf(request), token);
+            new OffsetReset(client, answer.AsOutput(), executes)
+            {
+                Rejoining = rejoining,
+                OnCommitted = audit.RecordResetAsync,
+            }.RunAsync([request.Required("group")], ScopeOf(request), TargetOf(request), token);
         async Task ListTopicsAsync(KafkaClient client, CancellationToken token)
         {
             await new TopicCommands(client, answer.AsOutput()) { ListsCleanup = false }
@@ -95,7 +99,8 @@ internal sealed class ClusterCalls(
             ("GET", "/api/deleted") => (_, token) => history.ListDeletedAsync(token),
             ("GET" or "POST", "/api/history-length") => (_, token) => history.SetLengthAsync(token),
             ("GET" or "POST", "/api/restore") => history.RestoreAsync,
-            ("GET" or "POST", "/api/reset") when request.Parameter("to") == "as-of" => history.ResetAsync,
+            ("GET" or "POST", "/api/reset") when request.Parameter("to") == "as-of" => (client, token) =>
+                history.ResetAsync(client, rejoining, token),
             (_, "/api/reset") => ResetAsync,
             _ => RunCommandAsync,
         };

@@ -52,7 +52,8 @@ internal sealed class HistoryCalls(
     }
 
     /// <summary>Plans or commits the offsets that a group had committed just before a time.</summary>
-    public Task ResetAsync(KafkaClient client, CancellationToken cancellationToken) => AskAsync(async operations =>
+    public Task ResetAsync(
+        KafkaClient client, OperationClient? rejoining, CancellationToken token) => AskAsync(async operations =>
     {
         // A topic that is left out is no error, so these lines get an output of their own.
         await using var notices = new JsonAnswer.FirstLines();
@@ -61,13 +62,14 @@ internal sealed class HistoryCalls(
         var reset = new OffsetReset(client, answer.AsOutput(), Executes)
         {
             Past = past,
+            Rejoining = rejoining,
             OnCommitted = audit.RecordResetAsync,
         };
         await reset.RunAsync(
             [request.Required("group")],
             ClusterCalls.ScopeOf(request),
             ResetTarget.NewCommittedAt(TimeOf("value")),
-            cancellationToken);
+            token);
         answer.Json.WriteStrings("notices", notices.Lines);
     });
 

@@ -43,7 +43,7 @@ let private newTopic = {
 let private change name value : ConfigChange = { Name = name; Value = value }
 
 let private reset target =
-    ResetOffsets([| "g" |], [| { Topic = "t"; Partitions = [||] } |], target, false)
+    ResetOffsets([| "g" |], [| { Topic = "t"; Partitions = [||] } |], target, false, false)
 
 let private grant kind name operation : AclGrant = { Kind = kind; Name = name; Operation = operation }
 
@@ -143,10 +143,13 @@ let private meanings: (string * ClientTask) list = [
                 { Topic = "u"; Partitions = [||] }
             |],
             ToLatest,
-            true
+            true,
+            false
         )
     )
-    "group reset-offsets g --all-topics --to-latest", OnGroups(ResetOffsets([| "g" |], [||], ToLatest, false))
+    "group reset-offsets g --all-topics --to-latest", OnGroups(ResetOffsets([| "g" |], [||], ToLatest, false, false))
+    "group reset-offsets g --all-topics --to-group h --rejoin",
+    OnGroups(ResetOffsets([| "g" |], [||], CommittedBy "h", false, true))
     "group delete g h", OnGroups(DeleteGroups [| "g"; "h" |])
     "group delete-offsets g --topic t:1", OnGroups(DeleteOffsets("g", [| { Topic = "t"; Partitions = [| 1 |] } |]))
     "config get --topic t", OnConfigs(GetConfigs(OfTopic "t", [||], false, false))

@@ -17,10 +17,11 @@ async function check({ page }, name) {
     }
 }
 
-// Starts a consumer that commits each record. Unless it is fixed, it never gets past the bad one.
-async function billing({ kafka }, isFixed) {
+// Starts a consumer that commits each record. Until it is fixed, the bad one blocks its partition.
+async function billing({ kafka }) {
     const consumer = kafka('billing-app').consumer({ groupId: 'billing', maxWaitTimeInMs: 200 });
     const processed = [];
+    let isFixed = false;
     await consumer.subscribe({ topic: 'orders', fromBeginning: true });
     await consumer.run({
         autoCommit: false,
@@ -30,11 +31,12 @@ async function billing({ kafka }, isFixed) {
             processed.push({ partition, ...message });
         },
     });
+    consumer.on(consumer.events.GROUP_JOIN, () => consumer.resume([{ topic: 'orders' }]));
     async function next() {
         while (processed.length === 0) await sleep(50);
         return processed.shift();
     }
-    return { consumer, next };
+    return { consumer, next, fix: () => (isFixed = true) };
 }
 
 async function times(user, producer) {
@@ -121,7 +123,7 @@ async function deletions(user) {
     await see(/^0 records/);
 }
 
-async function skip(user, stuck) {
+async function skip(user) {
     const { page, see, row, open, press } = user;
     await open('Overview');
     await page.getByText('1 group is stalled or delayed.').waitFor({ timeout: 120_000 });
@@ -139,11 +141,9 @@ async function skip(user, stuck) {
     await page.goBack();
     await page.locator('.banner').getByRole('button').press('Enter');
     await press('Show preview');
-    await see('stop them first (billing-app at 127.0.0.1)');
-    await check(user, 'members');
-    await stuck.consumer.disconnect();
-    await press('Show preview');
+    await see('The group is running, with 1 member.');
     await row('orders 1 1 3');
+    await check(user, 'members');
     assert.equal(await page.locator('dialog tbody tr').count(), 1);
     await press('Skip');
     await page.locator('.banner').waitFor({ state: 'detached' });
@@ -215,7 +215,7 @@ exports.incident = async user => {
     const transaction = await transactional.transaction();
     await transaction.send(orders(1, 'first'));
     await transaction.commit();
-    const stuck = await billing(user, false);
+    const stuck = await billing(user);
     await stuck.next();
     await producer.send(orders(1, BAD, 'last'));
     await producer.send(orders(0, 'unaffected'));
@@ -227,11 +227,11 @@ exports.incident = async user => {
 
     // A partition counts as stalled after 90 s, which leaves time for other jobs.
     for (const job of [times, decimals, interruption, deletions]) await job(user, producer);
-    await skip(user, stuck);
-    const fixed = await billing(user, true);
-    assert.equal(`${(await fixed.next()).value}`, 'last');
-    await deadLetters(user, producer, fixed);
-    await fixed.consumer.disconnect();
+    await skip(user);
+    assert.equal(`${(await stuck.next()).value}`, 'last');
+    stuck.fix();
+    await deadLetters(user, producer, stuck);
+    await stuck.consumer.disconnect();
     await rewindAndDelete(user);
 };
 exports.incident.zone = 'Europe/Berlin';

@@ -104,9 +104,8 @@ async function strangeClients({ page, kafka, row, see, open, press }, topic) {
     await fitsAndIsText(page);
     await press('Reset offsets');
     await press('Show preview');
-    await see('stop them first');
+    await see('The group is running, with 1 member.');
     await consumer.disconnect();
-    await press('Show preview');
     await row(/ 0 5 0$/);
     const planned = await page.request.get('/api/group', { params: { group: STRANGE } });
     assert.equal((await planned.json()).groups[0].totalLag, 2);

@@ -76,9 +76,14 @@ export function readers({ name: topic, live }) {
 
 function confirmPlan(parameters, plan, onDone, action = 'Reset') {
     const work = progress();
+    const { removedMembers } = plan.groups[0];
     agree('Preview', [
         note(`Nothing has changed yet. These are the offsets of ${parameters.group}.`),
         ...(plan.notices ?? []).map(text => element('p.banner.warning', sentence(withoutFlags(text)))),
+        removedMembers > 0 && element('p.banner.warning',
+            `The group is running, with ${counted(removedMembers, 'member')}. `,
+            'Consumers lose all their partitions, and rejoin at these offsets, usually within 15 s. ',
+            'They repeat the uncommitted records of their other partitions.'),
         parameters.to === 'time' && parameters.value > Date.now()
             && element('p.banner.warning', `${time(parameters.value)} is in the future, so this skips to the end.`),
         table(plan.groups[0].partitions, 'No partitions.', {
@@ -88,7 +93,7 @@ function confirmPlan(parameters, plan, onDone, action = 'Reset') {
             '#New': [row => row.new, number],
         }),
         work,
-    ], action, () => work.post('reset', parameters).then(onDone));
+    ], action, () => work.post('reset', { ...parameters, rejoin: true }).then(onDone));
 }
 
 // Asks for a topic and further fields, and then shows the plan. `targetOf` makes `to` and `value` from the fields.
@@ -100,7 +105,7 @@ function askForReset(heading, group, fields, targetOf, onDone) {
     return ask(heading, [scope, ...fields, work], 'Show preview', async values => {
         const { topic, partition } = values;
         const parameters = { group, topic: topic || undefined, partition: partition || undefined, ...targetOf(values) };
-        confirmPlan(parameters, await work.get('reset', parameters), onDone);
+        confirmPlan(parameters, await work.get('reset', { ...parameters, rejoin: true }), onDone);
     });
 }
 
@@ -127,11 +132,11 @@ function skip(group, { topic, partition, next }, onDone) {
     ask('Skip a record', [
         note(`Moves ${group} past its first uncommitted record in partition ${partition} of ${topic}. `,
             'The record stays in the topic.'),
-        note('Stop the consumers first, and restart them afterwards.'),
+        note('The consumers can keep running.'),
     ], 'Show preview', async () => {
         const value = await firstOffset(topic, partition, next) + 1;
         const parameters = { group, topic, partition, to: 'offset', value };
-        const plan = await get('reset', parameters);
+        const plan = await get('reset', { ...parameters, rejoin: true });
         if (plan.groups[0].partitions[0].committed >= value) throw new Error('the group has already passed it');
         confirmPlan(parameters, plan, onDone, 'Skip');
     });

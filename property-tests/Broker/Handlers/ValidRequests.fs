@@ -102,6 +102,26 @@ let private operation (asked: Tansu.Client.Operations.ClusterOperation) =
     let call = Tansu.Client.Operations.OperationCall(asked, Guid.Empty)
     DescribeConfigsRequest(Resources = [| Tansu.Client.Operations.OperationForm.ResourceOf call |])
 
+/// Makes the request that starts a change, which `operation` then follows.
+let private starting (asked: Tansu.Client.Operations.ClusterOperation) =
+    let resource = (operation asked).Resources[0]
+
+    let config =
+        IncrementalAlterConfigsRequest.AlterableConfig(Name = "operation", Value = resource.ConfigurationKeys[0])
+
+    IncrementalAlterConfigsRequest(
+        Resources = [|
+            IncrementalAlterConfigsRequest.AlterConfigsResource(
+                ResourceType = resource.ResourceType,
+                ResourceName = resource.ResourceName,
+                Configs = [| config |]
+            )
+        |]
+    )
+
+let private rejoin () =
+    Tansu.Client.Operations.ResetAndRejoin(idle, [| Tansu.Client.Operations.NewOffset(topic, 0, 1L) |], true)
+
 let private commitOffset (topicId: Guid) =
     OffsetCommitRequest(
         GroupId = idle,
@@ -423,6 +443,8 @@ let private transactionRequests things = [
 let private groupRequests things = [
     valid 9 (commitOffset Guid.Empty)
     valid 10 (commitOffset things.TopicId)
+    valid 1 (starting (rejoin ()))
+    valid 4 (operation (rejoin ()))
     valid 4 (operation (Tansu.Client.Operations.ReadLagTimes(idle, [||])))
     valid
         9

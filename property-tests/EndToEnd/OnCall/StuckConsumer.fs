@@ -90,10 +90,19 @@ let private incident () =
 
     Expect.stringContains (must (advised "cat consume")) "value: bad" "the record"
     let skip = advised "group reset-offsets" + " --execute"
-    Expect.stringContains (typed 1 broker skip) "stop them first (billing-app at 127.0.0.1)" "the members"
-    stuck.Close()
-    must skip |> ignore
-    use restarted = consume broker [ "last" ]
+    let refused = typed 1 broker (skip.Replace(" --rejoin", ""))
+    Expect.stringContains refused "stop them first (billing-app at 127.0.0.1)" "without the flag"
+    Expect.equal (stuck.Consume patience).Message.Value "last" "only a rejoin delivers this record again"
+    Expect.stringContains (must skip) "Removed 1 member from group billing" "the skip"
+
+    Expect.throwsT<KafkaException>
+        (fun () -> stuck.Commit [ TopicPartitionOffset("orders", Partition 1, Offset 2L) ])
+        "a late commit"
+
+    let next = stuck.Consume patience
+    Expect.equal next.Message.Value "last" "the same consumer continues after the record"
+    stuck.Commit next
+    Expect.stringContains (must "tansu audit") "removed 1 member; orders:1 from 1 to 3" "the audit trail"
     prometheus.ExpectAlerts("TansuGroupDelayed", 0)
     prometheus.Until("tansu_group_rebalances_total", List.exists (fun count -> count > 1.0))
 
@@ -105,9 +114,9 @@ let private incident () =
     let resend = "tansu cat resend orders-dlt --search ParseException"
     Expect.stringContains (must resend) "1 record for topic orders" "the preview"
     Expect.stringContains (must $"{resend} --execute") "1 of 1 record resent" "the result"
-    let again = restarted.Consume patience
+    let again = stuck.Consume patience
     Expect.equal (again.Message.Value, again.Partition.Value, again.Offset.Value) ("bad", 1, 4L) "consumed again"
-    restarted.Close()
+    stuck.Close()
 
 /// Anna may only read the topic `shown`, in the group `shop`.
 let private permissions (broker: FlaggedBroker) =
@@ -126,6 +135,7 @@ let private permissions (broker: FlaggedBroker) =
             "POST", "resend?topic=hidden&partition=0&from=0&to=1&target=shown", "resend records"
             "POST", "records?topic=shown", "produce tombstone"
             "POST", "reset?group=shop&topic=hidden&partition=0&to=offset&value=1", "reset offsets"
+            "POST", "reset?group=shop&topic=hidden&partition=0&to=offset&value=0&rejoin=true", "reset offsets"
             "DELETE", "group?group=shop", "delete group"
             "POST", "empty?topic=shown", "delete records"
         ] do
@@ -141,6 +151,14 @@ let private permissions (broker: FlaggedBroker) =
         Expect.stringContains (string (snd (send anna))) "AUTHORIZATION_FAILED" path
         Expect.equal (fst (send root)) 200 path
         Expect.equal (audited ()) (action :: before) "only the change is audited"
+
+    let rejoin (exitCode: int) (group: string) =
+        $"BOOTSTRAP_USER=anna BOOTSTRAP_PASSWORD=hers tansu group reset-offsets {group} -t shown --to-latest --rejoin"
+        + " --execute -b sasl+tcp://$BOOTSTRAP_SERVER"
+        |> typed exitCode broker
+
+    Expect.stringContains (rejoin 0 "shop") "shown" "the ACLs of a consumer are enough"
+    Expect.stringContains (rejoin 1 "other") "group other" "another group"
 
     let produce =
         "echo a | BOOTSTRAP_USER=anna BOOTSTRAP_PASSWORD=hers tansu cat produce shown"

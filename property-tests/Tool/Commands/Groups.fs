@@ -231,4 +231,46 @@ let private consumerProtocol =
             do! withMember GroupProtocol.Consumer "consumer" "uniform" broker
         })
 
-let tests = testList "group" [ walk; consumerProtocol ]
+let private copying =
+    testCaseTask "reset-offsets copies the offsets of a running group, and resets that group with --rejoin" (fun () ->
+        task {
+            use scratch = new Scratch()
+            use broker = start scratch
+            do! write broker
+            use consumer = join GroupProtocol.Classic broker
+
+            let reset (line: string) =
+                List.ofArray ($"group reset-offsets {line}".Split ' ')
+
+            let! output =
+                succeed broker.Bootstrap (reset "h --all-topics --to-group g --execute")
+
+            Expect.stringContains output "Group h did not exist, and was created" "the copy"
+            let! copy = succeedJson broker.Bootstrap [ "group"; "describe"; "h" ]
+            Expect.equal (number "groups.0.offsets.0.committed" copy) 1L "the copied offset"
+            let! said = fail broker.Bootstrap (reset "h --topic t:1 --to-group g")
+            Expect.stringContains said "group g has no committed offsets to copy" "another partition"
+            let! said = fail broker.Bootstrap (reset "h --all-topics --to-group nope")
+            Expect.stringContains said "group nope" "a missing source"
+
+            let! plan = succeed broker.Bootstrap (reset "g --all-topics --to-group h --rejoin")
+            Expect.stringContains plan "This would remove 1 member from group g" "the plan"
+
+            let! result =
+                succeedJson broker.Bootstrap (reset "g --all-topics --to-group h --rejoin --execute")
+
+            Expect.equal (number "groups.0.removedMembers" result) 1L "only --execute removes it"
+
+            // The offsets of this topic exceed one string of the protocol.
+            let wide = String('w', 240)
+            let! _ = succeed broker.Bootstrap [ "topic"; "create"; wide; "--partitions"; "150" ]
+
+            let! _ =
+                succeed broker.Bootstrap (reset $"k --topic {wide} --to-latest --rejoin --execute")
+
+            let! large = succeedJson broker.Bootstrap [ "group"; "describe"; "k" ]
+            Expect.equal (number "groups.0.offsets.149.committed" large) 0L "the last partition"
+            consumer.Close()
+        })
+
+let tests = testList "group" [ walk; consumerProtocol; copying ]

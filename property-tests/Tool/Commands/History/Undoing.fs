@@ -290,6 +290,8 @@ let private otherBroker =
                 ))
 
         Expect.stringContains (fail broker.Bootstrap (words "topic undelete a")).Result "it is not Tansu" "the cause"
+        let rejoin = words "group reset-offsets g --all-topics --to-latest --rejoin"
+        Expect.stringContains (fail broker.Bootstrap rejoin).Result "--rejoin needs Tansu 0.8.0" "a plan fails too"
 
 let tests =
     testList "undoing" [ mistakes; otherBroker; Tier.all permissions; Tier.all slowStore ]
