@@ -16,7 +16,8 @@ open Tansu.PropertyTests.EndToEnd.MatrixRun
 let private plannedPauseSeconds = 3.0
 
 /// Returns a client's lines of the report. Those of findings that are not known to be its own fault begin with "FAULT".
-let private describe (cell: string) (limitsPauses: bool) (run: Run) (client: Client) = [
+let private describe (cell: string) (event: RoutineEvent) (run: Run) (client: Client) = [
+    let limitsPauses = event.IsPlanned && isNative
     let roles = run.Roles |> List.filter (fun role -> role.Client = client.Name)
 
     let pauses = [
@@ -37,7 +38,9 @@ let private describe (cell: string) (limitsPauses: bool) (run: Run) (client: Cli
         for finding in findings do
             let line = $"{role.Name} {finding}"
 
-            if isKnown client cell line then
+            if event.Expected |> Option.exists (fun pattern -> Regex.IsMatch(line, pattern)) then
+                $"expected {line}"
+            elif isKnown client cell line then
                 $"known {line}"
             else
                 $"FAULT {line}"
@@ -62,7 +65,7 @@ let private play (cell: string) (event: RoutineEvent) (store, addresses) () =
     finally
         File.WriteAllText($"{path}.log", $"{run.Log}\n{cluster.Log}")
 
-    let report = List.collect (describe cell (event.IsPlanned && isNative) run) clients
+    let report = List.collect (describe cell event run) clients
     File.WriteAllLines($"{path}.txt", report)
 
     if report |> List.exists _.StartsWith("FAULT") then

@@ -35,6 +35,17 @@ type Checker(roles: Role list) =
         let committed = progress[group].Committed
         locked (fun () -> committed[partition] <- max offset (committed.GetValueOrDefault partition))
 
+    /// Requires a role to process all records of a topic again.
+    member _.Rewind(role: Role, topic: string) =
+        let own = progress[role.Name]
+
+        locked (fun () ->
+            own.Received.RemoveWhere _.StartsWith($"{role.Name} received {topic} ")
+            |> ignore
+
+            for record in own.Done.Keys |> Seq.filter (fst >> (=) topic) |> List.ofSeq do
+                own.Done.Remove record |> ignore)
+
     member _.Report(role: Role, finding: string) =
         locked (fun () -> progress[role.Name].Findings.Add finding)
 

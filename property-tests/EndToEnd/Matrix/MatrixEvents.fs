@@ -14,6 +14,8 @@ type RoutineEvent = {
     Layouts: (Store * Addresses) list
     /// Whether pauses are limited, as for a planned restart.
     IsPlanned: bool
+    /// A pattern for the findings that the event must cause in any correct client.
+    Expected: string option
     /// Starts the clients, and causes the event.
     Play: Run -> unit
 }
@@ -103,6 +105,24 @@ let private undelete (run: Run) =
     writeThin run
     run.Settle()
 
+/// Consumers must read `thin` again. Pipelines only lose their membership, since they do not read that topic.
+let private rejoin (run: Run) =
+    writeThin run
+    run.Start()
+
+    let members =
+        run.Roles
+        |> List.filter (fun role -> role.Kind = "consumer" || role.Kind = "pipeline")
+
+    for role in members do
+        run.Checker.Rewind(role, "thin")
+
+    let groups = members |> List.map _.Name |> String.concat " "
+    run.Cluster.Tool $"group reset-offsets {groups} --topic thin --to-earliest --rejoin --execute"
+    // The members notice their removal, and rejoin after up to ten seconds.
+    Thread.Sleep 15_000
+    run.Settle()
+
 /// Classic members find new partitions only when their metadata expires, after five minutes or more.
 let private addedPartitions (run: Run) =
     run.Start()
@@ -142,6 +162,7 @@ let private event name brokers layouts play = {
     Brokers = brokers
     Layouts = layouts
     IsPlanned = false
+    Expected = None
     Play = play
 }
 
@@ -161,6 +182,10 @@ let all = [
     event "store outage" 3 [ S3, Mixed ] outage
     event "switchover" 3 [ S3WithStandby, Mixed ] switchover
     event "undelete" 3 [ S3, Mixed ] undelete
+    {
+        event "reset with rejoin" 3 [ S3, Mixed ] rejoin with
+            Expected = Some "pipeline failed .*(not aware of this member|UNKNOWN_MEMBER_ID)"
+    }
     event "added partitions" 3 [ S3, Mixed ] addedPartitions
     // A single broker leads all partitions, so that they compete for each response.
     event "backlog" 1 [ S3, Separate ] backlog

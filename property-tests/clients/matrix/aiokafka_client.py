@@ -4,6 +4,8 @@
 #
 # ClusterMetadata.add_coordinator raises KeyError when both coordinators leave the same node.
 # known: restart|scaling|killed | pipeline failed KafkaError.'Unexpected error during batch delivery
+# TxnOffsetCommitHandler raises UNKNOWN_MEMBER_ID in the sender, which ends the producer.
+# known: rejoin | pipeline failed KafkaError.'Unexpected error during batch delivery
 # The transactional handlers look for a coordinator only after an error code, so they wait for a closed port to reopen.
 # known: (restart|scaling).*(separate|mixed) | pipeline pauses
 # known: scaling.*(separate|mixed) | (slow|idle)-pipeline hangs

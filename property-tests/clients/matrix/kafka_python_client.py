@@ -4,7 +4,7 @@
 #
 # Sender._maybe_send_transactional_request drops its request if the coordinator's connection has closed. A misspelled
 # name in TxnOffsetCommitHandler does the same after any error code.
-# known: restart|scaling|killed|waking|outage|switchover | pipeline failed (.*TimeoutError|NoBrokersAvailable)
+# known: restart|scaling|killed|waking|outage|switchover|rejoin | pipeline failed (.*TimeoutError|NoBrokersAvailable)
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
