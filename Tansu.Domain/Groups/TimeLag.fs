@@ -74,7 +74,7 @@ type PartitionSight = {
     NowMs: int64
     /// The partition.
     Partition: Partition
-    /// Its recent ends, including the current one.
+    /// The partition's recent ends, including the current one.
     Seen: DatedEnds
     /// Returns the time in an object's name; `Int64.MaxValue` if it has none.
     NamedAtMs: Func<string, int64>
@@ -270,17 +270,14 @@ module TimeLag =
                 seen.ByMs
             | Some _ -> byMs
 
-        let keep earlierMs laterMs =
-            if record.Offset = searchFrom position then
-                min earlierMs laterMs
-            else
-                laterMs
+        // A search after compaction knows less about the same record than the first search did.
+        let isKnown = position.First.IsFound && record.Offset = searchFrom position
 
         {
             position with
                 LagPosition.First = FirstUnread.Found(record, holderOf record.Offset sight.Partition)
-                ArrivedMs = keep position.ArrivedMs estimateMs
-                ReadableMs = keep position.ReadableMs readableMs
+                ArrivedMs = if isKnown then position.ArrivedMs else estimateMs
+                ReadableMs = if isKnown then min position.ReadableMs readableMs else readableMs
         }
 
     /// The time for which the first unread record has waited in the broker: 0 if there is none, or `Unknown`.

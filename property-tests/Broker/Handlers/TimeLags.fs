@@ -42,7 +42,7 @@ let private configs = [
     "message.timestamp.after.max.ms", string Int64.MaxValue
 ]
 
-/// One partition and its group. `waitsForSearch` asks as the command line does, and otherwise as a scrape does.
+/// A partition and its group. `waitsForSearch` asks as the command line does, and otherwise as a scrape does.
 type private Story(rig: Rig, first: Node, spare: Node, waitsForSearch: bool) =
     let now () =
         rig.Time.GetUtcNow().ToUnixTimeMilliseconds()
