@@ -224,7 +224,9 @@ exports.schemas = async ({ page, see, row, open, press, type }) => {
     await type('Search in', '4711');
     await press('Show');
     await see('1 record · 100 % searched');
-    assert.deepEqual((await values(page)).map(text => JSON.parse(text)), [{ city: STRANGE, count: 4711 }]);
+    // The line begins 24 characters before the hit.
+    const decoded = JSON.stringify({ city: STRANGE, count: 4711 });
+    assert.deepEqual(await values(page), [`…${decoded.slice(decoded.indexOf('4711') - 24)}`]);
     await page.locator('.record > summary').press('Enter');
     await see('Value, decoded by schema 2');
     await open('Link to this record');
