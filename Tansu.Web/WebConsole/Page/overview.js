@@ -3,6 +3,7 @@ import { get } from './api.js';
 import { chart } from './charts.js';
 import { badge, card, copyButton, element, link, note, title } from './elements.js';
 import { bytes, clock, command, counted, duration, number, sentence, time } from './format.js';
+import { moment } from './moments.js';
 import { table } from './tables.js';
 
 // The pages that say more about a kind of problem. All others lead to the warnings.
@@ -48,7 +49,7 @@ const problemList = ({ problems }) => problems.length > 0 && card('Problems', ta
         element('a', { href: `#${DETAILS[one.kind] ?? 'warnings'}` }, one.text),
         one.requestId && element('div.muted', `Request id: ${one.requestId}`),
     ],
-    Since: one => (one.sinceMs ? time(one.sinceMs) : '–'),
+    Since: one => (one.sinceMs ? moment(one.sinceMs) : '–'),
     Remedy: one => withCode(one.cure),
     'Reported by': one => one.brokers.join(', ') || '–',
 }));
