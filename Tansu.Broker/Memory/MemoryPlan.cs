@@ -172,7 +172,10 @@ internal sealed record MemoryPlan
         };
     }
 
-    /// <summary>The memory above the heap that the garbage collector may use. A large container leaves none.</summary>
+    /// <summary>
+    /// The memory above the heap that the garbage collector may use. .NET takes at most three quarters of a container,
+    /// which leaves none from a heap of 384 MiB.
+    /// </summary>
     private static long CertainReserveBytes(long heapBytes) =>
-        heapBytes <= 256 * MiB ? Math.Min(32 * MiB, heapBytes / 4) : 0;
+        Math.Clamp(Math.Min(heapBytes / 4, (96 * MiB) - (heapBytes / 4)), 0, 32 * MiB);
 }

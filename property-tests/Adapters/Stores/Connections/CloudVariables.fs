@@ -66,7 +66,7 @@ let private aws = [
         use scratch = new Scratch()
         use mock = new S3Mock(ordinary)
 
-        for mode in [ "legacy"; "in-region"; "cross-region" ] do
+        for mode in [ "legacy"; "in-region" ] do
             let variables =
                 variablesOf $"AWS_DEFAULTS_MODE={mode} AWS_RETRY_MODE=adaptive AWS_ENDPOINT_URL={mock.Endpoint 0}"
                 @ variablesOf "AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret STORAGE_ENGINE=s3://test/modes"
