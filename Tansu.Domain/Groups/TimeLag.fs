@@ -277,7 +277,11 @@ module TimeLag =
             position with
                 LagPosition.First = FirstUnread.Found(record, holderOf record.Offset sight.Partition)
                 ArrivedMs = if isKnown then position.ArrivedMs else estimateMs
-                ReadableMs = if isKnown then min position.ReadableMs readableMs else readableMs
+                ReadableMs =
+                    if isKnown then
+                        min position.ReadableMs readableMs
+                    else
+                        readableMs
         }
 
     /// The time for which the first unread record has waited in the broker: 0 if there is none, or `Unknown`.

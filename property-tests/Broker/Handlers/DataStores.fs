@@ -351,4 +351,14 @@ let private listing =
         })
 
 let tests =
-    testList "data stores" [ emptying; large; bypassing; silent; away; remembered; refusals; gaining; listing ]
+    testList "data stores" [
+        emptying
+        large
+        bypassing
+        silent
+        away
+        remembered
+        refusals
+        gaining
+        listing
+    ]

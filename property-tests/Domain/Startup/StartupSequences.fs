@@ -217,7 +217,10 @@ let private newTopics =
                 let hasOtherAcl = other <> deleted && other.Resource.Name <> "pay-old"
 
                 let expected =
-                    if isRevokedEverywhere || (hasOtherAcl && deleted.Entry.Permission = PermissionType.Allow) then
+                    if
+                        isRevokedEverywhere
+                        || (hasOtherAcl && deleted.Entry.Permission = PermissionType.Allow)
+                    then
                         after [||]
                     else
                         verdicts allowsEveryone file
@@ -234,7 +237,10 @@ let private twoRevoked =
 
         let revoked =
             startWithAcls true true [||] (prepared allow) file
-            |> submit operator (file |> Seq.collect (fun acl -> security (RemoveAcls(acl.Resource, [| acl.Entry |]))))
+            |> submit
+                operator
+                (file
+                 |> Seq.collect (fun acl -> security (RemoveAcls(acl.Resource, [| acl.Entry |]))))
 
         let state = startWithAcls true true [| "pay-new" |] revoked file
         Expect.equal (verdicts true (Security.acls state.Security) "pay-new") [ true; false ] "anna and otto"

@@ -35,7 +35,9 @@ let private fits (store: string) (standby: string option) (hasTables: bool) =
             // .NET gives the heap at most three quarters of a container.
             let availableBytes = containerBytes / 4L * 3L
             let heapBytes = min (MemoryLimit.HeapBytes(containerBytes, -1L)) availableBytes
-            let limitBytes = MemoryLimit.HardLimitBytes(containerBytes, heapBytes, availableBytes)
+
+            let limitBytes =
+                MemoryLimit.HardLimitBytes(containerBytes, heapBytes, availableBytes)
 
             for cores in [ 1; 64 ] do
                 let plan = MemoryPlan.For(options, heapBytes, cores)
@@ -68,7 +70,13 @@ let tests =
         for hasTables in [ false; true ] do
             fits "memory://" None hasTables
 
-            for store in [ "file:///store"; "postgres://host/store"; "s3://bucket/store"; "azure://account/store" ] do
+            for store in
+                [
+                    "file:///store"
+                    "postgres://host/store"
+                    "s3://bucket/store"
+                    "azure://account/store"
+                ] do
                 for standby in [ None; Some "file:///standby"; Some "s3://bucket/standby" ] do
                     fits store standby hasTables
 
@@ -76,7 +84,13 @@ let tests =
         <| fun () ->
             let rejecting (arguments: string list) =
                 let plan = MemoryPlan.For(optionsOf arguments, 128L * mebi)
-                [ plan.StateBytes; int64 plan.MaxRequestBytes; plan.MessageBytes; plan.WorkBytes ]
+
+                [
+                    plan.StateBytes
+                    int64 plan.MaxRequestBytes
+                    plan.MessageBytes
+                    plan.WorkBytes
+                ]
 
             for store in [ "memory://"; "s3://bucket/store" ] do
                 let found = rejecting [ $"--storage-engine={store}"; "--lake-url=file:///tables" ]

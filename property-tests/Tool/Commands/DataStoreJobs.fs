@@ -97,7 +97,9 @@ let private bypassing =
             use broker = RealBroker.Start(scratch.Path, [], environment)
 
             for topic in [ "gone"; "kept" ] do
-                let! _ = Running.succeed broker.Bootstrap (words $"topic create {topic} --config {bypass}")
+                let! _ =
+                    Running.succeed broker.Bootstrap (words $"topic create {topic} --config {bypass}")
+
                 do! produce broker topic
 
             let object = Array.exactlyOne (filesWith "record-of-kept")

@@ -71,7 +71,9 @@ let private aws = [
                 variablesOf $"AWS_DEFAULTS_MODE={mode} AWS_RETRY_MODE=adaptive AWS_ENDPOINT_URL={mock.Endpoint 0}"
                 @ variablesOf "AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret STORAGE_ENGINE=s3://test/modes"
 
-            let finished = (run scratch.Path variables [ "verify-store"; "--rounds"; "1" ]).Result
+            let finished =
+                (run scratch.Path variables [ "verify-store"; "--rounds"; "1" ]).Result
+
             Expect.equal finished.exitCode 0 $"{mode}: {finished.error}"
     }
 

@@ -226,7 +226,10 @@ let tests =
             task {
                 let path = Path.Combine(Directory.CreateDirectory(root).FullName, "file")
                 File.WriteAllText(path, "text")
-                use writer = File.OpenHandle(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite)
+
+                use writer =
+                    File.OpenHandle(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite)
+
                 use _reader = Tansu.Codec.Platform.SharedFiles.OpenToRead path
                 Tansu.Codec.Platform.DiskCalls.Lock writer
                 Expect.equal (Tansu.Codec.Platform.SharedFiles.ReadAll path) "text"B "the content of a locked file"

@@ -60,7 +60,13 @@ type private Scene(topic: Topic, nodeCount: int, ?isStoreFast: bool) =
     let commits = CommitWatches(advice, fun () -> true)
 
     let watches =
-        ProducerWatches(BrokerSettings(), AliasGrants time, advice, (fun _ -> nodes), (fun () -> isStoreFast <> Some true))
+        ProducerWatches(
+            BrokerSettings(),
+            AliasGrants time,
+            advice,
+            (fun _ -> nodes),
+            (fun () -> isStoreFast <> Some true)
+        )
 
     let layoutFor context =
         tryUnbox<ProducerLayout>(watches.LayoutFor(context, nodes))

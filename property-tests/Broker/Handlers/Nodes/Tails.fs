@@ -19,14 +19,18 @@ let private advisedAfter (minutes: Minute list) =
     let time = ManualTime()
     let advice = ClientAdvice(Serilog.Core.Logger.None, time)
     let watch = TailWatch(advice, time)
-    let connection = ConnectionInfo(1L, "test", "", CancellationToken.None, TimeProvider = time)
+
+    let connection =
+        ConnectionInfo(1L, "test", "", CancellationToken.None, TimeProvider = time)
 
     for minute in minutes do
         for second in 1..60 do
             time.Advance(TimeSpan.FromSeconds 1.0)
 
             for topic, rate in minute.rates do
-                let latency = TimeSpan.FromMilliseconds(if minute.isSlow && second = 30 then 400.0 else 3.0)
+                let latency =
+                    TimeSpan.FromMilliseconds(if minute.isSlow && second = 30 then 400.0 else 3.0)
+
                 watch.Note(RequestContext(connection, 9s, 0, $"writer-of-{topic}"), topic, rate * 1_000_000, latency)
 
     List.ofArray (advice.Current())
