@@ -5,7 +5,7 @@ open System.Text.RegularExpressions
 
 /// Whether a colon may be part of the name, as in `app:id=7`. Before a URL or padded Base64, it ends the name.
 let private isAmbiguous (text: string) =
-    Regex.IsMatch(text, @"^[\w.-]*:([\w.:-]*|//[^=]*)=+[^=]")
+    Regex.IsMatch(text, @"^[^:=\s]*:(?![^=]*://)[^=\s]*=+[^=]")
 
 /// Returns the name and the value; none without a name. An ambiguous text has the documented form `name=value`.
 let split (text: string) =

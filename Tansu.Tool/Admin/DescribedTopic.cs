@@ -16,16 +16,13 @@ namespace Tansu.Tool.Admin;
 internal sealed class DescribedTopic(
     MetadataTopic topic, Offsets earliest, Offsets latest, Config[] configs)
 {
-    /// <summary>Whether compaction may have removed records between the offsets.</summary>
-    public bool IsCompacted { get; init; }
-
     /// <summary>The sum of the partitions' counts; null if one is unknown.</summary>
     private long? Records => topic.Partitions.Aggregate((long?)0, (sum, one) => sum + RecordsOf(one.PartitionIndex));
 
     /// <summary>Writes the topic for people.</summary>
     public void WriteText(CommandOutput output)
     {
-        var records = Records is { } count ? $", records {(IsCompacted && count > 0 ? "at most " : "")}{count}" : "";
+        var records = Records is { } count ? $", records {(count > 0 ? "at most " : "")}{count}" : "";
         output.Line($"topic {topic.Name}, id {IdOf(topic.TopicId)}, partitions {topic.Partitions.Length}, "
             + $"replicas {TopicCommands.ReplicasOf(topic)}{records}");
         var table = new TextTable("PARTITION", "LEADER", "EPOCH", "REPLICAS", "IN SYNC", "EARLIEST", "LATEST");

@@ -91,7 +91,8 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             output.Line(execute
                 ? $"Removed {counted} from group {group}. Consumers rejoin at these offsets, usually within 15 s."
                 : $"This would remove {counted} from group {group}. Consumers then rejoin at these offsets, and "
-                    + "repeat the uncommitted records of their other partitions.");
+                    + "repeat the uncommitted records of their other partitions. In a partition without a committed "
+                    + "offset, auto.offset.reset=latest skips the records that arrive meanwhile.");
         }
 
         if (output.Columns is not null && _lookup.TimeOf(target) is { } timeMs

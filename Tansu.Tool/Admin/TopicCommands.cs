@@ -186,11 +186,7 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
 
         var configs = await _admin.DescribeConfigsAsync(ConfigResourceType.Topic, name, cancellationToken);
         Array.Sort(topic.Partitions, (one, other) => one.PartitionIndex.CompareTo(other.PartitionIndex));
-        var policy = Array.Find(configs, static config => config.Name == "cleanup.policy")?.Value ?? "";
-        return new DescribedTopic(topic, earliest, latest, Array.FindAll(configs, ConfigWords.IsSet))
-        {
-            IsCompacted = policy.Contains("compact", StringComparison.Ordinal),
-        };
+        return new DescribedTopic(topic, earliest, latest, Array.FindAll(configs, ConfigWords.IsSet));
     }
 
     /// <summary>The number of replicas of the topic's partitions.</summary>

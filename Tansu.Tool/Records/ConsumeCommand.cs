@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Runtime.CompilerServices;
 using Tansu.Client;
 using Tansu.Codec.Platform;
 using Tansu.Codec.Records;
@@ -230,7 +229,9 @@ internal sealed class ConsumeCommand(
         var heldBack = task.IsReadCommitted ? new HeldBackRecords(client, partitions, task.Until) : null;
         var notes = heldBack is null ? [] : await heldBack.NotesAsync(cancellationToken);
         var lookedAt = Stopwatch.GetTimestamp();
-        var isInOrder = task is { Count: >= 0, Follows: false, Group: null } && partitions.Length > 1;
+
+        // A count picks the same records in each run and in `cat resend`. A key's records share a partition anyway.
+        var isInOrder = partitions.Length > 1 && task is { Count: >= 0, Follows: false, Group: null, OnlyKey: null };
         _ends = task.Until.IsFromEnd && !isInOrder
             ? null
             : await StartPositions.FindEndsAsync(client, partitions, task, cancellationToken);
@@ -243,7 +244,7 @@ internal sealed class ConsumeCommand(
         };
         var committedAt = Stopwatch.GetTimestamp();
         var fetches = isInOrder
-            ? FetchInOrderAsync(options, from, cancellationToken)
+            ? new OrderedFetcher(client, options, from).ReadAsync(cancellationToken)
             : new RecordFetcher(client, options, from).ReadAsync(cancellationToken);
         await foreach (var fetched in fetches)
         {
@@ -296,22 +297,6 @@ internal sealed class ConsumeCommand(
         // The notes come last, where the user looks for the missing records.
         Array.ForEach(partitions, one => _startNotes?.End(one, _passed.GetValueOrDefault(one)));
         notes.ForEach(errors.WriteLine);
-    }
-
-    // Reads one partition after another, so that a count picks the same records in each run and in `cat resend`.
-    private async IAsyncEnumerable<FetchedBatches> FetchInOrderAsync(
-        FetcherOptions options,
-        IReadOnlyDictionary<TopicPartition, long> from,
-        [EnumeratorCancellation] CancellationToken cancellationToken)
-    {
-        foreach (var partition in from.Keys.Order(TopicPartition.InOrder))
-        {
-            var start = new Dictionary<TopicPartition, long> { [partition] = from[partition] };
-            await foreach (var fetched in new RecordFetcher(client, options, start).ReadAsync(cancellationToken))
-            {
-                yield return fetched;
-            }
-        }
     }
 
     // Stops at a record whose schema must be fetched first, and returns that schema. The offset is then that record's.

@@ -18,11 +18,17 @@ internal sealed class KeyPlacement(int partitionCount)
     private const int PartitionBytes = 64 * 1024;
     private const int SampleBytes = 4 * PartitionBytes;
 
+    /// <summary>Another hash must fit this many keys more than Java's, since single keys fit by chance.</summary>
+    private const int MinLead = 5;
+
     private readonly HashSet<(int Partition, UInt128 Key)> _sampled = [];
     private readonly int[] _fitCounts = new int[KeyHash.All.Count];
 
     /// <summary>Whether the sample has all records of the topic.</summary>
     private bool _isComplete;
+
+    /// <summary>Whether another hash fits better than Java's, but too few keys show that.</summary>
+    private bool _isUnclear;
 
     /// <summary>The hash that fits the most keys, if it fits three quarters of them. Otherwise it is Java's.</summary>
     public KeyHash Hash { get; private set; } = KeyHash.Java;
@@ -54,14 +60,14 @@ internal sealed class KeyPlacement(int partitionCount)
         return placement;
     }
 
-    /// <summary>Returns the partition for a new record.</summary>
-    public int PartitionOf(ReadOnlySpan<byte> key) => Hash.PartitionOf(key, partitionCount);
+    /// <summary>Returns the partition for a new record. While the hash is unclear, a sampled key stays put.</summary>
+    public int PartitionOf(ReadOnlySpan<byte> key) =>
+        _isUnclear && SampledPartitionsOf(key) is [var only] ? only : Hash.PartitionOf(key, partitionCount);
 
     /// <summary>Returns the partition that has a key's records, if any exist; null if the sample cannot tell.</summary>
     public int? Locate(ReadOnlyMemory<byte> key)
     {
-        var fingerprint = FingerprintOf(key.Span);
-        int[] partitions = [.. from one in _sampled where one.Key == fingerprint select one.Partition];
+        var partitions = SampledPartitionsOf(key.Span);
         if (partitions.Length == 0)
         {
             var fitting = _isComplete ? [Hash] : KeyHash.All.Where((_, index) => _fitCounts[index] == _sampled.Count);
@@ -90,6 +96,12 @@ internal sealed class KeyPlacement(int partitionCount)
         };
     }
 
+    private int[] SampledPartitionsOf(ReadOnlySpan<byte> key)
+    {
+        var fingerprint = FingerprintOf(key);
+        return [.. from one in _sampled where one.Key == fingerprint select one.Partition];
+    }
+
     private void ChooseHash()
     {
         var best = _fitCounts.Max();
@@ -98,10 +110,14 @@ internal sealed class KeyPlacement(int partitionCount)
             Remark = $"the topic's records follow no known hash, so keys are partitioned by {Hash.Name}, and may miss "
                 + "their earlier records";
         }
-        else if (best > _fitCounts[0])
+        else if (best >= _fitCounts[0] + MinLead)
         {
             Hash = KeyHash.All[Array.IndexOf(_fitCounts, best)];
             Remark = $"keys are partitioned by {Hash.Name}, like the topic's records";
+        }
+        else
+        {
+            _isUnclear = best > _fitCounts[0];
         }
     }
 

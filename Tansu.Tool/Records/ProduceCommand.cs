@@ -303,7 +303,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
             _report.Note(remark);
         }
 
-        return (_keys?.Hash ?? KeyHash.Java).PartitionOf(key, partitionCount);
+        return _keys?.PartitionOf(key) ?? KeyHash.Java.PartitionOf(key, partitionCount);
     }
 
     private ProducerBatch Open(int partition)

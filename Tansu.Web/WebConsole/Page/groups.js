@@ -83,7 +83,8 @@ function confirmPlan(parameters, plan, onDone, action = 'Reset') {
         removedMembers > 0 && element('p.banner.warning',
             `The group is running, with ${counted(removedMembers, 'member')}. `,
             'Consumers lose all their partitions, and rejoin at these offsets, usually within 15 s. ',
-            'They repeat the uncommitted records of their other partitions.'),
+            'They repeat the uncommitted records of their other partitions. In a partition without a committed ',
+            'offset, auto.offset.reset=latest skips the records that arrive meanwhile.'),
         parameters.to === 'time' && parameters.value > Date.now()
             && element('p.banner.warning', `${time(parameters.value)} is in the future, so this skips to the end.`),
         table(plan.groups[0].partitions, 'No partitions.', {

@@ -20,6 +20,8 @@ let private headers () =
             "--header", "signature:YWI=", "signature", "YWI="
             "-H", "link:https://example.com/?a=b", "link", "https://example.com/?a=b"
             "-H", "type:text/plain; charset=utf-8", "type", "text/plain; charset=utf-8"
+            "--header", "ns:a/b=1", "ns:a/b", "1"
+            "--header", "app:$type=Order", "app:$type", "Order"
             "-H", "cookie=app:id=7", "cookie", "app:id=7"
             "--header", "app:id=7", "app:id", "7"
             "--header", "https://example.com/id=7", "https://example.com/id", "7"
@@ -101,7 +103,7 @@ let private counts _ (broker: RealBroker) =
         cat broker "1\n2\n3" $"produce {target}" |> ignore
 
     ok broker "topic delete-records plain:1 --before 2 --execute" |> ignore
-    Expect.stringContains (ok broker "topic describe plain") ", records 4\n" "without the deleted ones"
+    Expect.stringContains (ok broker "topic describe plain") ", records at most 4\n" "without the deleted ones"
     Expect.stringContains (ok broker "topic describe keyed") ", records at most 3\n" "compacted"
     let topic = json (ok broker "topic describe plain --json") |> at "topics.0"
     Expect.equal (number "records" topic, number "partitions.1.records" topic) (4L, 1L) "JSON"

@@ -214,6 +214,18 @@ let private hashes (user: User, bootstrap: string) =
         let places = values user $"{partitioner} --format %%k:%%p\\n" |> List.countBy id
         Expect.equal (List.map snd places) (List.replicate 30 3) $"{partitioner}: the tombstones join their keys"
 
+    // CRC-32 puts this key into partition 3, and murmur2 into another.
+    user.Run "topic create stray -p 6 -c cleanup.policy=compact"
+    user.Run "topic create fresh -p 6"
+    user.Cat("produce stray -K: -p 3", [ "a:first" ])
+    user.Write("stray", tombstones @ [ "{'key':'a','value':null}" ])
+    user.Write("fresh", tombstones)
+
+    let placesIn (topic: string) =
+        values user $"{topic} --format %%k:%%p\\n" |> List.sort
+
+    Expect.equal (placesIn "stray") ([ "a:3"; "a:3" ] @ placesIn "fresh") "one key does not change the hash"
+
 let private counts (user: User, _) =
     user.Run "topic create source -p 8"
     user.Run "topic create target"
