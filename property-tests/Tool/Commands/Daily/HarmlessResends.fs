@@ -217,7 +217,7 @@ let private hashes (user: User, bootstrap: string) =
     // CRC-32 puts this key into partition 3, and murmur2 into another.
     user.Run "topic create stray -p 6 -c cleanup.policy=compact"
     user.Run "topic create fresh -p 6"
-    user.Cat("produce stray -K: -p 3", [ "a:first" ])
+    user.Cat("produce stray -K: -p 3", [ "a:first" ]) |> ignore
     user.Write("stray", tombstones @ [ "{'key':'a','value':null}" ])
     user.Write("fresh", tombstones)
 
