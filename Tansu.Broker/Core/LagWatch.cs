@@ -18,7 +18,7 @@ internal readonly record struct PartitionLag(Topic Topic, int Partition, long La
 }
 
 /// <summary>
-/// Drives <see cref="TimeLag"/> for the metric, the command line and the console. It samples running groups from
+/// Drives <see cref="TimeLag"/> for the metric, the command line and the console. It samples the groups from
 /// memory, and reads the store only for lags that have been asked for. Safe for any thread.
 /// </summary>
 internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
@@ -147,6 +147,8 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
         var earlier = couldCommit ? _running : [];
         _running = [];
         _sampledAtMs = nowMs;
+        var hasChanged = cluster.Shards.Any(shard => _sampledShards.TryGetValue(shard.Index, out var sampled)
+            && !ReferenceEquals(sampled.Partitions, shard.Replica.Current.State.Partitions));
         foreach (var shard in cluster.Shards)
         {
             foreach (var (groupId, group) in shard.Replica.Current.State.Groups)
@@ -155,6 +157,11 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
                 {
                     var sinceMs = earlier.GetValueOrDefault(groupId)?.SinceMsOf(group, nowMs) ?? nowMs;
                     _running[groupId] = new(sinceMs, group.Generation, AsOfMs(shard, nowMs));
+                }
+
+                // Records for a stopped group must be dated too, before merging erases their time of arrival.
+                if (!group.Members.IsEmpty || hasChanged)
+                {
                     Observe(groupId, GroupProgress.PositionsOf(group, cluster.Catalog), nowMs);
                 }
             }

@@ -169,6 +169,16 @@ module TimeLag =
         else
             null
 
+    /// Whether an offset's chunk or page is gone. The next one may have the same holder.
+    let private isInGap (offset: int64) (partition: Partition) =
+        let page = Partition.pagesBefore offset partition
+        let chunk = partition.Chunks.IndexOf offset
+
+        if page < partition.Pages.Count then
+            partition.Pages[page].BaseOffset > offset
+        else
+            chunk = partition.Chunks.Count || partition.Chunks[chunk].BaseOffset > offset
+
     /// The time by which an offset had provably arrived. No object is older than its records.
     let private arrivedBy (offset: int64) (entryMs: int64) (sight: PartitionSight) =
         let seen, partition = endAfter offset sight, sight.Partition
@@ -220,7 +230,7 @@ module TimeLag =
             (position.ReadableMs = Int64.MaxValue
              && record.Offset < Partition.lastStableOffset partition)
             || (record.Offset < partition.CleanedToOffset
-                && holder <> holderOf record.Offset partition)
+                && (holder <> holderOf record.Offset partition || isInGap record.Offset partition))
 
     /// Whether a search is worth its storage reads although nobody waits for it.
     let isSearchDue (sight: PartitionSight) (position: LagPosition) =

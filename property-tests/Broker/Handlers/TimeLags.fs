@@ -317,6 +317,7 @@ let private stories = [
     "an aborted transaction is no lag", [ Become(Healthy 5); Transact(true, 0); Transact(false, 0); Wait 130 ]
     "a long transaction is no stall", [ Become(Healthy 60); Wait 130; Transact(true, 120); Wait 130 ]
     "old timestamps and rare commits are no stall", [ Become(Healthy 60); Wait 130; Write 20; Maintain; Wait 130 ]
+    "old timestamps do not age a stopped group's lag", [ Wait 130; Write 20; Maintain; Wait 30 ]
     "repeated commits hide no stall", [ Become(Stuck true); Write 0; Wait 130 ]
     "a group that has just started is not stalled", [ Write 0; Wait 130; Become(Healthy 60); Wait 130 ]
     "a restart keeps the lag", [ Become(Stuck false); Write 0; Wait 130; Maintain; Restart 200; Wait 130 ]
