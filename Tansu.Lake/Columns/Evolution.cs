@@ -16,15 +16,20 @@ internal sealed class Evolution
     /// <summary>The column for the whole value as JSON text, where a field has found no room.</summary>
     private const string WholeValue = "kafka_value";
 
+    /// <summary>The digits of 2^64 - 1.</summary>
+    private const int UnsignedDigits = 20;
+
     private readonly Dialect _dialect;
+    private readonly string[] _partitionNames;
     private int _lastId;
     private int _leaves;
     private bool _hasChanged;
     private bool _lacksRoom;
 
     /// <summary>Binds the fields of a value, which become columns at the top.</summary>
-    public Evolution(TableColumns columns, Dialect dialect, DataType[] fields)
+    public Evolution(TableColumns columns, Dialect dialect, DataType[] fields, string partitionBy = "")
     {
+        _partitionNames = partitionBy.Split([',', '.'], StringSplitOptions.TrimEntries);
         (_dialect, _lastId, _leaves) = (dialect, columns.LastId, columns.All.Sum(LeavesOf));
         List<Column> all = [.. columns.All];
         Fields = BindFields(all, fields, isTop: true);
@@ -74,6 +79,7 @@ internal sealed class Evolution
         (_, var kind) when type.Kind == DataKind.Time => kind is DataKind.Time or DataKind.Long,
         (DataKind.Int, DataKind.Long) or (DataKind.Float, DataKind.Double) or (DataKind.Text, DataKind.Bytes) => true,
         (DataKind.Long, DataKind.Int) or (DataKind.Double, DataKind.Float) => mayWiden,
+        (DataKind.Long, DataKind.Decimal) => type.IsUnsigned && column is { Precision: UnsignedDigits, Scale: 0 },
 
         // Iceberg allows more digits, but Polars then refuses the older files.
         (DataKind.Decimal, DataKind.Decimal) => type.Scale == column.Scale && type.Precision <= column.Precision,
@@ -129,6 +135,13 @@ internal sealed class Evolution
         _hasChanged = true;
         _leaves += type.Kind < DataKind.Struct ? 1 : 0;
         var id = ++_lastId;
+
+        // A table cannot be partitioned by a decimal.
+        if (type.IsUnsigned && !_partitionNames.Contains(name, StringComparer.OrdinalIgnoreCase))
+        {
+            return new(id, name, DataKind.Decimal, []) { Precision = UnsignedDigits };
+        }
+
         Column[] parts = type.Kind switch
         {
             DataKind.List => [New("element", type.Parts[0])],

@@ -94,6 +94,22 @@ internal sealed class Leaf(Column column, Group parent, Meter meter) : Slot(colu
         _numbers[ValueCount++] = value;
     }
 
+    public override bool TryInteger(Int128 value)
+    {
+        if (Column.Kind != DataKind.Decimal)
+        {
+            return base.TryInteger(value);
+        }
+
+        var fits = Decimals.Fits(value, Column.Precision);
+        if (fits)
+        {
+            Unscaled(value);
+        }
+
+        return fits;
+    }
+
     public override void Real(double value) => Number(BitConverter.DoubleToInt64Bits(value));
 
     public override void Unscaled(Int128 value) => Bytes(MemoryMarshal.AsBytes(new ReadOnlySpan<Int128>(in value)));

@@ -53,6 +53,9 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
     /// <summary>Whether a null from Connect's JsonConverter deletes its row, like a tombstone.</summary>
     public bool IsUpsert { get; init; }
 
+    /// <summary>The table's <c>tansu.lake.partition.by</c>.</summary>
+    public string PartitionBy { get; init; } = "";
+
     /// <summary>Adds a record as a row. Returns null, or the reason why it has added no row.</summary>
     /// <remarks>A null value leaves all columns of the value null.</remarks>
     public string? Add(in KafkaRecord record) => Translate(record, out _);
@@ -256,13 +259,12 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             Rows.Root.Parts[whole.Value].Bytes(record.Datum.Span);
         }
 
+        _rest = plan.Walker?.Rest;
         if (plan.Walker is not ChangeWalker change)
         {
-            _rest = (plan.Walker as RowWalker)?.Rest;
             return RowEffect.Row;
         }
 
-        _rest = change.Rest;
         LastEvent = (change, plan.Evolution.Fields);
         return EffectOf(change.Operation, change.HasRow);
     }
@@ -306,7 +308,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
         : SchemaFormats.WalkerOf(schema, key);
 
     private Evolution EvolutionFor(DataType type) =>
-        new(Rows.Columns, dialect, type.Kind == DataKind.Struct ? type.Parts : [type]);
+        new(Rows.Columns, dialect, type.Kind == DataKind.Struct ? type.Parts : [type], PartitionBy);
 
     private void Adopt(TableColumns more)
     {

@@ -66,6 +66,7 @@ internal sealed class Translator
         {
             IsUpsert = settings.IsUpsert,
             Infers = settings.Infers,
+            PartitionBy = settings.PartitionBy,
             ReadsChanges = settings.ReadsChanges,
             UsesConnectTypes = _isFirst || _marks.ContainsKey(TypesMark),
         };

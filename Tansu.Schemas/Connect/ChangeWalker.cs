@@ -64,7 +64,7 @@ public sealed class ChangeWalker : DatumWalker
     public bool HasOldRow => _before.HasBegun;
 
     /// <summary>The values of the last row that do not fit their columns.</summary>
-    public RestValues Rest => _envelope.Row.Rest;
+    public override RestValues Rest => _envelope.Row.Rest;
 
     /// <summary>Makes the walker for all data with a result of <see cref="SchemaFormats.KeyOf"/>.</summary>
     /// <exception cref="SchemaException">The type is no change event.</exception>

@@ -29,8 +29,8 @@ public sealed class RowWalker : DatumWalker
     /// <inheritdoc/>
     public override DataType Type => _row.Type;
 
-    /// <summary>The values of the last row that do not fit their columns.</summary>
-    public RestValues Rest => _row.Rest;
+    /// <inheritdoc/>
+    public override RestValues Rest => _row.Rest;
 
     /// <summary>Like <see cref="SchemaFormats.WalkerOf"/>, but applies Connect's types if the schema has any.</summary>
     public static DatumWalker Of(Schema schema, object key, Func<string, bool> mayBeText)

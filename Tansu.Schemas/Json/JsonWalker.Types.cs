@@ -34,6 +34,12 @@ internal sealed partial class JsonWalker
     private static int? ScaleOf(Rules rules) =>
         rules.Divisor?.Exact.Exponent is < 0 and >= -18 and var exponent ? (int)-exponent : null;
 
+    /// <summary>
+    /// Whether a bound is a maximum near 2^64. Generators round that of a long up a little, and write a far larger one
+    /// to mean none.
+    /// </summary>
+    private static bool IsUnsignedLimit(Bound bound) => bound is { Side: < 0, Rounded: >= 1e19 and < 1e20 };
+
     private Node NodeOf(string name, List<Use> direct, int depth)
     {
         var (uses, known) = (new List<Use>(), new Dictionary<Rules, JsonTypes>());
@@ -50,7 +56,10 @@ internal sealed partial class JsonWalker
         {
             _ when _stepsLeft <= 0 => null,
             JsonTypes.Boolean => new Node(name, DataKind.Boolean),
-            JsonTypes.Integer => new Node(name, DataKind.Long),
+            JsonTypes.Integer => new Node(name, DataKind.Long)
+            {
+                IsUnsigned = _schema is not null && uses.Exists(use => Array.Exists(use.Rules.Bounds, IsUnsignedLimit)),
+            },
             JsonTypes.Number or JsonTypes.Fraction => Agreed(uses, JsonTypes.Number, ScaleOf) is { } scale
                 ? new Node(name, DataKind.Decimal) { Precision = Decimals.MaxPrecision, Scale = scale }
                 : new Node(name, DataKind.Double),

@@ -12,6 +12,7 @@ internal sealed partial class JsonWalker : DatumWalker
     /// <summary>The schema that checks each datum; null for Kafka Connect, whose decimals may not fit.</summary>
     private readonly JsonSchema? _schema;
     private readonly Node _root;
+    private readonly RestValues _rest = new();
 
     public JsonWalker(JsonSchema? schema, Rules rules)
     {
@@ -21,24 +22,23 @@ internal sealed partial class JsonWalker : DatumWalker
 
     public override DataType Type => _root;
 
+    public override RestValues Rest => _rest;
+
     private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
     {
+        _rest.Clear();
         using var document = _schema?.Checked(datum) ?? PlainJson.Parse(datum)
             ?? throw new SchemaException("the bytes are not JSON");
         Value(_root, document.RootElement, sink);
     }
 
-    /// <summary>A JSON number in units of a scale.</summary>
-    private static Int128 Unscaled(JsonElement value, int scale)
+    /// <summary>A JSON number in units of a scale; null if it has too many digits.</summary>
+    private static Int128? Unscaled(JsonElement value, int scale)
     {
         var (sign, digits, exponent) = ExactNumber.Of(JsonMarshal.GetRawUtf8Value(value));
         Int128? number = Int128.TryParse($"0{digits}", CultureInfo.InvariantCulture, out var all) ? sign * all : null;
-        return Decimals.Shift(number, exponent + scale, Decimals.MaxPrecision);
+        return Decimals.TryShift(number, exponent + scale, Decimals.MaxPrecision);
     }
-
-    private static long Whole(JsonElement value) => value.TryGetInt64(out var number) ? number
-        : Unscaled(value, 0) is var large && large == (long)large ? (long)large
-        : throw new SchemaException("the integer exceeds 64 bits");
 
     private static long TimeOf(DataKind kind, JsonElement value)
     {
@@ -70,12 +70,11 @@ internal sealed partial class JsonWalker : DatumWalker
             case (DataKind.Boolean, JsonValueKind.True or JsonValueKind.False):
                 sink.Number(value.ValueKind == JsonValueKind.True ? 1 : 0);
                 break;
-            case (DataKind.Long, JsonValueKind.Number) when _schema is null && !value.TryGetInt64(out _)
-                && !(Written.Unscaled(value.GetRawText(), 0)?.GetBitLength() < 64):
-                sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the number is not a 64-bit integer");
+            case (DataKind.Long, JsonValueKind.Number) when !node.IsUnsigned && value.TryGetInt64(out var number):
+                sink.Number(number);
                 break;
             case (DataKind.Long, JsonValueKind.Number):
-                sink.Number(Whole(value));
+                Integer(node, value, sink);
                 break;
             case (DataKind.Double, JsonValueKind.Number):
                 sink.Real(double.Parse(JsonMarshal.GetRawUtf8Value(value), CultureInfo.InvariantCulture));
@@ -86,7 +85,8 @@ internal sealed partial class JsonWalker : DatumWalker
                 sink.Real(unusual);
                 break;
             case (DataKind.Decimal, JsonValueKind.Number):
-                sink.Unscaled(Unscaled(value, node.Scale));
+                sink.Unscaled(Unscaled(value, node.Scale)
+                    ?? throw new SchemaException("the number has more digits than its column allows"));
                 break;
             case (DataKind.Date or DataKind.Timestamp, JsonValueKind.String):
                 sink.Number(TimeOf(node.Kind, value));
@@ -99,9 +99,11 @@ internal sealed partial class JsonWalker : DatumWalker
                 break;
             case (DataKind.List, JsonValueKind.Array):
                 sink.Begin();
+                node.ElementIndex = 0;
                 foreach (var element in value.EnumerateArray())
                 {
                     Value(node.Nodes[0], element, sink.Part(0));
+                    node.ElementIndex++;
                 }
 
                 sink.End();
@@ -110,6 +112,7 @@ internal sealed partial class JsonWalker : DatumWalker
                 sink.Begin();
                 foreach (var entry in value.EnumerateObject())
                 {
+                    node.Entry = entry;
                     Text(JsonMarshal.GetRawUtf8PropertyName(entry), sink.Part(0));
                     Value(node.Nodes[1], entry.Value, sink.Part(1));
                 }
@@ -121,6 +124,24 @@ internal sealed partial class JsonWalker : DatumWalker
                 sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the value's type does not match the schema");
                 break;
         }
+    }
+
+    /// <summary>Hands over an integer that may exceed its column. The record is valid, so it keeps its row.</summary>
+    private void Integer(Node node, JsonElement value, ValueSink sink)
+    {
+        if ((value.TryGetUInt64(out var small) ? small : Unscaled(value, 0)) is { } number && sink.TryInteger(number))
+        {
+            return;
+        }
+
+        if (_schema is null)
+        {
+            sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the number is not a 64-bit integer");
+            return;
+        }
+
+        _rest.Add(node.Path, JsonMarshal.GetRawUtf8Value(value));
+        sink.Null();
     }
 
     private void Text(ReadOnlySpan<byte> raw, ValueSink sink)
@@ -161,14 +182,36 @@ internal sealed partial class JsonWalker : DatumWalker
         sink.End();
     }
 
-    private sealed class Node(string name, DataKind kind, params Node[] parts) : DataType(name, kind, parts)
+    private sealed class Node : DataType
     {
-        public Node[] Nodes => parts;
+        private Node? _parent;
+
+        public Node(string name, DataKind kind, params Node[] parts) : base(name, kind, parts)
+        {
+            Nodes = parts;
+            Array.ForEach(parts, part => part._parent = this);
+        }
+
+        public Node[] Nodes { get; }
+
+        /// <summary>The position in the list that is being read.</summary>
+        public int ElementIndex { get; set; }
+
+        /// <summary>The entry of the map that is being read.</summary>
+        public JsonProperty Entry { get; set; }
+
+        /// <summary>The names and indexes that lead to the value that is being read.</summary>
+        public IEnumerable<string> Path => _parent?.Path.Append(_parent.Kind switch
+        {
+            DataKind.List => _parent.ElementIndex.ToString(CultureInfo.InvariantCulture),
+            DataKind.Map => JsonText.Decode(JsonMarshal.GetRawUtf8PropertyName(_parent.Entry)),
+            _ => Name,
+        }) ?? [];
 
         public Dictionary<string, int> Positions =>
-            field ??= parts.Index().ToDictionary(part => part.Item.Name, part => part.Index);
+            field ??= Nodes.Index().ToDictionary(part => part.Item.Name, part => part.Index);
 
         /// <summary>The value of each property in the object that is being read.</summary>
-        public JsonElement[] Found => field ??= new JsonElement[parts.Length];
+        public JsonElement[] Found => field ??= new JsonElement[Nodes.Length];
     }
 }

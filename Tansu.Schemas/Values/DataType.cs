@@ -24,6 +24,9 @@ public class DataType(string name, DataKind kind, params DataType[] parts)
     /// <summary>Whether the text is JSON, which stands for a value that no other kind can hold.</summary>
     public bool IsJson { get; init; }
 
+    /// <summary>Whether a long may reach 2^64 - 1. Its values come by <see cref="ValueSink.TryInteger"/>.</summary>
+    public bool IsUnsigned { get; init; }
+
     /// <summary>The notes of Kafka Connect on the type, which only rows from Kafka Connect heed.</summary>
     internal ConnectType? Connect { get; set; }
 }

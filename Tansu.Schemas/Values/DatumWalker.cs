@@ -28,6 +28,9 @@ public abstract class DatumWalker
     /// <summary>The type of the data.</summary>
     public abstract DataType Type { get; }
 
+    /// <summary>The values of the last datum that do not fit their columns; null if those fail the datum.</summary>
+    public virtual RestValues? Rest => null;
+
     internal JsonBuffer Buffer { get; } = new();
 
     /// <summary>The field that is being read, for messages.</summary>

@@ -9,6 +9,18 @@ public abstract class ValueSink
     /// <summary>Takes a boolean, a whole number, a date or a time.</summary>
     public abstract void Number(long value);
 
+    /// <summary>Takes a whole number that may exceed a long. Returns false, and takes nothing, if it cannot.</summary>
+    public virtual bool TryInteger(Int128 value)
+    {
+        var fits = value == (long)value;
+        if (fits)
+        {
+            Number((long)value);
+        }
+
+        return fits;
+    }
+
     /// <summary>Takes a float or a double.</summary>
     public abstract void Real(double value);
 

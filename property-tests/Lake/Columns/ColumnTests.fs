@@ -93,6 +93,60 @@ let private types = [
     }
 ]
 
+let private hashOf keywords =
+    schemaOf "JSON" $"{{'properties':{{'h':{{'type':'integer'{keywords}}}}}}}"
+
+let private unsigned = hashOf ",'minimum':0,'maximum':18446744073709551615"
+
+let private restsOf (rows: Rows) = [ for row in rows.ToJson() -> string row["kafka_rest"] |> _.Replace('"', '\'') ]
+
+let private largeIntegers = [
+    test "an integer whose maximum is near 2^64 gets a decimal column" {
+        for dialect in [ Dialect.Iceberg; Dialect.Delta ] do
+            let rows =
+                translated dialect [ unsigned, "{'h':18446744073709551615}"; unsigned, "{'h':7}" ]
+
+            Expect.equal (columnsOf rows) [ "h:Decimal(20,0)" ] "the columns"
+            let stored = read (fst (write [ rows ]))
+            Expect.equal [ for row in stored.ToJson() -> string row["h"] ] [ "18446744073709551615"; "7" ] "the values"
+    }
+
+    test "an integer stays a long if it has no such maximum, has a column, or partitions the table" {
+        for maximum in [ "9223372036854776000"; "1.7976931348623157e308" ] do
+            let rows = translated Dialect.Iceberg [ hashOf $",'maximum':{maximum}", "{'h':1}" ]
+            Expect.equal (columnsOf rows) [ "h:Long" ] maximum
+
+        let existing = newRows Dialect.Iceberg
+        add existing (hashOf "") "{'h':1}"
+
+        let partitioned =
+            RecordRows(TableColumns.Initial, Dialect.Iceberg, PartitionBy = "day, h")
+
+        add partitioned unsigned "{'h':1}"
+
+        for rows in [ existing; partitioned ] do
+            add rows unsigned "{'h':9223372036854775807}"
+            add rows unsigned "{'h':9223372036854775808}"
+            Expect.equal (columnsOf rows.Rows).Head "h:Long" "the column"
+            Expect.equal (restsOf rows.Rows) [ ""; ""; "{'/h':9223372036854775808}" ] "the rest"
+    }
+
+    test "an integer that exceeds its column keeps its row, and is reported with its place" {
+        let schema =
+            schemaOf
+                "JSON"
+                "{'properties':{'l':{'type':'array','items':{'type':'integer'}},
+                  'm':{'type':'object','additionalProperties':{'type':'integer'}}}}"
+
+        let rows = newRows Dialect.Iceberg
+        add rows schema "{'l':[1,1e19,2.0],'m':{'a':1,'b/c':-1e400}}"
+        add rows schema "{'l':[3]}"
+        Expect.equal (restsOf rows.Rows) [ "{'/l/1':1e19,'/m/b~1c':-1e400}"; "" ] "the rest"
+        Expect.equal ((Seq.head (rows.Rows.ToJson())).["l"].ToJsonString()) "[1,null,2]" "the list"
+        Expect.equal rows.UnfitRows 1 "the reported rows"
+    }
+]
+
 let private evolution = [
     let first =
         avro [ "n", "'int'"; "d", decimalOf 5; "gone", "'string'" ], "{'n':1,'d':'A','gone':'x'}"
@@ -271,7 +325,8 @@ let private hostile = [
                 (after "{'type':'map','values':'int'}", hex "0402610202610400"), "field x: a map has a duplicate key"
                 (after (arrayOf "'null'"), hex "FEFFFFFFFFFFFFFF7F00"),
                 "field x.element: the datum has too many zero-length values"
-                json "'type':'integer'" "{'x':1e19}", "field x: the integer exceeds 64 bits"
+                json "'type':'number','multipleOf':0.01" "{'x':1e40}",
+                "field x: the number has more digits than its column allows"
                 json "'type':'string','format':'date'" "{'x':'soon'}",
                 "field x: the string is not an RFC 3339 date or time"
                 (schemaOf "PROTOBUF" "syntax = 'proto2'; message M { optional string x = 1; }",
@@ -323,4 +378,4 @@ let private hostile = [
     }
 ]
 
-let tests = testList "columns" (types @ evolution @ hostile)
+let tests = testList "columns" (types @ largeIntegers @ evolution @ hostile)
