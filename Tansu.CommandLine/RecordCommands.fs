@@ -163,7 +163,7 @@ module internal RecordCommands =
                 flag "--details" "" "Print each record's position, time, key, headers and value on separate lines."
                 flag "--key-separator" "text" "Print the key and this text before each value. Alias: -K."
                 flag "--null-value" "text" "The text to print for a null key or value. [default: nothing]"
-                flag "--decode" "" "Deserialize keys and values that carry a schema id, and print them as JSON."
+                flag "--decode" "" "Deserialize keys and values that have a schema, and print them as JSON."
                 flag "--readable" "" "Like --decode, with human-readable decimals, dates, times and UUIDs."
                 registry "http://localhost:8081"
             ]

@@ -130,6 +130,13 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
 
         var isKnown = rule.AppendsTypeName ? found.IsOfTypesSubject(framing, _state!) : found.Exists;
         var problem = !isKnown ? found.Absence : rule.ChecksData ? ProblemOf(rule, found.Schema!, framing) : null;
+        if (problem is not null && isKnown && !rule.NamesSchema
+            && Framing.TryRead(record, rule.IsAboutKeys, out var unexpected) && unexpected.IsFramed)
+        {
+            problem = "seems to have a schema ID, but the topic expects none. To accept IDs, set "
+                + $"confluent.{(rule.IsAboutKeys ? "key" : "value")}.schema.validation=true. As it is, it {problem}";
+        }
+
         if (problem is not null && !_isAtEnd && (!isKnown || !rule.NamesSchema))
         {
             // Another broker may just have registered the schema.

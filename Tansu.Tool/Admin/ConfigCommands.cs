@@ -2,6 +2,7 @@ using Tansu.Client;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Tool.Connecting;
+using Tansu.Tool.Schemas;
 using Tansu.Tool.Terminal;
 using Config = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResourceResult;
 
@@ -121,6 +122,13 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
                 && change is { Name: "errors.deadletterqueue.topic.name", Value: { Length: > 0 } topic })
             {
                 await CheckDeadLetterTopicAsync(topic, cancellationToken);
+            }
+
+            if (output.Into is null && change.Name.Split('.') is ["tansu", var part, "schema", "subject"]
+                && (await TopicSubject.ReadAsync(_admin, owner.Name, part == "key", cancellationToken)).IsUnframed)
+            {
+                output.Notice($"{part}s with a schema id are now rejected. If producers use a serializer, run: "
+                    + $"tansu config set --topic {owner.Name} confluent.{part}.schema.validation=true");
             }
         }
 

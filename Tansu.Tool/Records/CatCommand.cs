@@ -47,8 +47,8 @@ internal static class CatCommand
             switch (task)
             {
                 case ClientTask.ProduceRecords produce:
-                    var encoders =
-                        await RecordEncoder.OpenAsync(settings, produce.Item, cancellationToken).ConfigureAwait(false);
+                    var encoders = await RecordEncoder
+                        .OpenAsync(settings, new(client), produce.Item, cancellationToken).ConfigureAwait(false);
                     var command = new ProduceCommand(client, produce.Item, input, errors)
                     {
                         Encoders = encoders,

@@ -8,17 +8,21 @@ using Tansu.Schemas.Formats;
 namespace Tansu.Tool.Schemas;
 
 /// <summary>The schema that a key or value names. An id needs its topic, since each context has its own ids.</summary>
-internal readonly record struct NamedSchema(string Topic, bool IsKey, int Id, Guid? Guid);
+/// <remarks>Without an id and a GUID, it stands for the topic's subject and the schemas of unframed data.</remarks>
+internal readonly record struct NamedSchema(string Topic, bool IsKey, int? Id = null, Guid? Guid = null);
 
-/// <summary>Turns keys and values in Confluent's framing into JSON, by the schemas of a registry.</summary>
+/// <summary>Turns keys and values into JSON, by the schemas of a registry.</summary>
 internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, bool isReadable, TextWriter errors)
 {
     private const int MaxCachedBytes = 128 * 1024 * 1024;
     private const int MaxNotes = 10;
 
+    /// <summary>The number of a subject's newest versions that are tried on unframed data.</summary>
+    private const int MaxVersions = 32;
+
     // Without a schema, an entry has the reason.
     private readonly Dictionary<NamedSchema, (Schema? Schema, string? Problem)> _schemas = [];
-    private readonly Dictionary<(string Topic, bool IsKey), string> _subjects = [];
+    private readonly Dictionary<NamedSchema, (string Name, Schema[] Unframed)> _subjects = [];
     private readonly HashSet<string> _noted = [];
     private readonly ArrayBufferWriter<byte> _key = new();
     private readonly ArrayBufferWriter<byte> _value = new();
@@ -32,6 +36,13 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     /// <exception cref="KafkaClientException">The registry refuses, or does not answer.</exception>
     public async Task FetchAsync(NamedSchema name, CancellationToken cancellationToken)
     {
+        if (name.Id is not { } id)
+        {
+            var subject = await TopicSubject.ReadAsync(admin, name.Topic, name.IsKey, cancellationToken);
+            _subjects[name] = (subject.Name, subject.IsUnframed ? await VersionsAsync(subject, cancellationToken) : []);
+            return;
+        }
+
         if (_cachedBytes > MaxCachedBytes)
         {
             _schemas.Clear();
@@ -40,16 +51,14 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
 
         // Small binary numbers look like the id 0, which no registry gives.
         var found = name.Guid is { } guid ? await registry.SchemaAsync(guid, cancellationToken)
-            : name.Id > 0 ? await registry.SchemaAsync(
-                name.Id, await SubjectAsync(name, cancellationToken), cancellationToken)
+            : id > 0 ? await registry.SchemaAsync(id, _subjects[new(name.Topic, name.IsKey)].Name, cancellationToken)
             : null;
-        var shown = name.Guid is null ? $"schema {name.Id}" : $"schema {name.Guid}";
+        var shown = name.Guid is null ? $"schema {id}" : $"schema {name.Guid}";
         try
         {
-            var references = found is null ? [] : await registry.ReferencesAsync(found, cancellationToken);
             _schemas[name] = found is null
                 ? (null, $"the registry has no {shown}")
-                : (SchemaFormats.ParseStored(found.Format, found.Text, references), null);
+                : (await ParseAsync(found, cancellationToken), null);
         }
         catch (SchemaException invalid)
         {
@@ -61,32 +70,39 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
 
     /// <summary>
     /// The JSON of a key or value whose schema has been fetched, valid until the next record.
-    /// Null if that has no framing or cannot be decoded.
+    /// Null if that has no schema or cannot be decoded.
     /// </summary>
     public ReadOnlyMemory<byte>? Decode(TopicPartition partition, in Record record, bool isKey)
     {
-        if (!Framing.TryRead(record, isKey, out var framing))
+        if ((isKey ? record.Key : record.Value) is not { } payload)
         {
             return null;
         }
 
-        var (schema, problem) = _schemas[new(partition.Topic, isKey, framing.Id, framing.SchemaGuid)];
-        try
+        // Unframed Avro can look framed, so the topic's setting comes first. Earlier records may still have an id.
+        var json = isKey ? _key : _value;
+        string? problem = null;
+        foreach (var version in _subjects[new(partition.Topic, isKey)].Unframed)
         {
-            if (schema is not null)
+            if (TryDecode(new(0, null, payload, IsFramed: false), version, json) is not { } misfit)
             {
-                var bytes = isKey ? _key : _value;
-                bytes.ResetWrittenCount();
-                framing.Decode(schema, bytes, isReadable);
-                return bytes.WrittenMemory;
+                return json.WrittenMemory;
             }
-        }
-        catch (SchemaException misfit)
-        {
-            problem = misfit.Message;
+
+            problem ??= misfit;
         }
 
-        if (_noted.Count < MaxNotes && _noted.Add(problem!))
+        if (Framing.TryRead(record, isKey, out var framing))
+        {
+            var (schema, absence) = _schemas[new(partition.Topic, isKey, framing.Id, framing.SchemaGuid)];
+            problem = schema is null ? absence : TryDecode(framing, schema, json);
+            if (problem is null)
+            {
+                return json.WrittenMemory;
+            }
+        }
+
+        if (problem is not null && _noted.Count < MaxNotes && _noted.Add(problem))
         {
             errors.WriteLine(
                 $"note: topic {partition.Topic}, partition {partition.Partition}, offset {record.Offset}: the "
@@ -96,33 +112,59 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         return null;
     }
 
-    private NamedSchema? Missing(string topic, in Record record, bool isKey) =>
-        Framing.TryRead(record, isKey, out var framing)
+    /// <summary>Replaces the buffer's content by the datum's JSON. Returns null, or the reason why it cannot.</summary>
+    private string? TryDecode(in Framing framing, Schema schema, ArrayBufferWriter<byte> json)
+    {
+        try
+        {
+            json.ResetWrittenCount();
+            framing.Decode(schema, json, isReadable);
+            return null;
+        }
+        catch (SchemaException misfit)
+        {
+            return misfit.Message;
+        }
+    }
+
+    private NamedSchema? Missing(string topic, in Record record, bool isKey)
+    {
+        if ((isKey ? record.Key : record.Value) is not null && !_subjects.ContainsKey(new(topic, isKey)))
+        {
+            return new(topic, isKey);
+        }
+
+        return Framing.TryRead(record, isKey, out var framing)
             && new NamedSchema(topic, isKey, framing.Id, framing.SchemaGuid) is var name
             && !_schemas.ContainsKey(name)
             ? name
             : null;
+    }
 
-    /// <summary>Finds the subject that a topic's configuration names, or else the usual one.</summary>
-    private async Task<string> SubjectAsync(NamedSchema name, CancellationToken cancellationToken)
+    private async Task<Schema> ParseAsync(RegisteredSchema found, CancellationToken cancellationToken) =>
+        SchemaFormats.ParseStored(found.Format, found.Text, await registry.ReferencesAsync(found, cancellationToken));
+
+    /// <summary>Fetches a subject's schemas, newest first, which is the order in which tables try them.</summary>
+    private async Task<Schema[]> VersionsAsync(TopicSubject subject, CancellationToken cancellationToken)
     {
-        if (!_subjects.TryGetValue((name.Topic, name.IsKey), out var subject))
+        var schemas = new List<Schema>();
+        var versions = await registry.VersionsAsync(subject.Name, withDeleted: true, cancellationToken);
+        foreach (var version in versions.OrderDescending().Take(MaxVersions))
         {
-            var part = name.IsKey ? "key" : "value";
             try
             {
-                var configs = await admin.DescribeConfigsAsync(ConfigResourceType.Topic, name.Topic, cancellationToken);
-                subject = Array.Find(configs, config => config.Name == $"tansu.{part}.schema.subject")?.Value;
+                var found = await registry.SearchAsync(subject.Name, version, withDeleted: true, cancellationToken);
+                if (found is not null)
+                {
+                    schemas.Add(await ParseAsync(found, cancellationToken));
+                }
             }
-            catch (KafkaClientException refused) when (refused.Code == ErrorCode.TopicAuthorizationFailed)
+            catch (SchemaException invalid)
             {
-                // Consumers need no ACL for DescribeConfigs.
+                errors.WriteLine($"note: version {version} of subject {subject.Name} is invalid: {invalid.Message}");
             }
-
-            _subjects[(name.Topic, name.IsKey)] = subject =
-                string.IsNullOrEmpty(subject) ? $"{name.Topic}-{part}" : subject;
         }
 
-        return subject;
+        return [.. schemas];
     }
 }

@@ -8,8 +8,11 @@ using Tansu.Tool.Connecting;
 
 namespace Tansu.Tool.Schemas;
 
-/// <summary>Turns the JSON of keys or of values into Confluent's framing, by the latest schema of a subject.</summary>
-internal sealed class RecordEncoder(string subject, int id, Schema schema, bool isKey)
+/// <summary>
+/// Serializes the JSON of keys or of values by the latest schema of a subject. The result has Confluent's framing,
+/// unless the id is null because the topic requires none.
+/// </summary>
+internal sealed class RecordEncoder(string subject, int? id, Schema schema, bool isKey)
 {
     // A schema decides how deep its data may be. A union or a list adds levels to their JSON.
     private static readonly JsonDocumentOptions Deep = new() { MaxDepth = 4 * Schema.MaxDepth };
@@ -17,7 +20,7 @@ internal sealed class RecordEncoder(string subject, int id, Schema schema, bool 
     /// <summary>Fetches the schemas of the subjects that a task names.</summary>
     /// <exception cref="KafkaClientException">The registry fails, or lacks a subject.</exception>
     public static async Task<(RecordEncoder? Keys, RecordEncoder? Values)> OpenAsync(
-        ClientSettings settings, ProduceTask task, CancellationToken cancellationToken)
+        ClientSettings settings, KafkaAdmin admin, ProduceTask task, CancellationToken cancellationToken)
     {
         using var registry = task is { KeySubject: null, ValueSubject: null } ? null : Registries.ClientOf(settings);
         return (await OpenAsync(task.KeySubject, isKey: true), await OpenAsync(task.ValueSubject, isKey: false));
@@ -37,7 +40,8 @@ internal sealed class RecordEncoder(string subject, int id, Schema schema, bool 
             {
                 var references = await registry.ReferencesAsync(latest, cancellationToken);
                 var schema = SchemaFormats.ParseStored(latest.Format, latest.Text, references);
-                return new(subject, latest.Id, schema, isKey);
+                var ofTopic = await TopicSubject.ReadAsync(admin, task.Topic, isKey, cancellationToken);
+                return new(subject, ofTopic.IsUnframed ? null : latest.Id, schema, isKey);
             }
             catch (SchemaException invalid)
             {
@@ -60,7 +64,8 @@ internal sealed class RecordEncoder(string subject, int id, Schema schema, bool 
         try
         {
             using var document = JsonDocument.Parse(text, Deep);
-            return Framing.Write(id, schema.Encode(document.RootElement, isFramed: true));
+            var datum = schema.Encode(document.RootElement, isFramed: id is not null);
+            return id is null ? datum : Framing.Write(id.Value, datum);
         }
         catch (JsonException malformed)
         {

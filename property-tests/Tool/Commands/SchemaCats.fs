@@ -27,8 +27,11 @@ type private Scene(scratch: Scratch, broker: RealBroker) =
         Expect.equal ran.ExitCode 0 ran.Error
         List.ofArray (ran.Output.Replace('"', '\'').Split('\n', StringSplitOptions.RemoveEmptyEntries))
 
+    /// Runs another command, and returns its notices.
     member _.Tool(words: string) =
-        (succeed bootstrap (List.ofArray (words.Split ' '))).Result |> ignore
+        let ran = (run bootstrap (List.ofArray (words.Split ' '))).Result
+        Expect.equal ran.ExitCode 0 ran.Error
+        ran.Error
 
     member _.Register(subject: string, file: string, text: string, flags: string list) =
         let path = Path.Combine(scratch.Path, file)
@@ -133,7 +136,17 @@ let private contexts (scene: Scene) =
         scene.Ok($"produce {topic} --value-subject meters-value", "{'watts':'4.50'}\n{'watts':0.53}\n")
         |> ignore
 
-    scene.Tool "config set --topic gauges tansu.value.schema.subject=:.plant:meters-value"
+    let framed = "confluent.value.schema.validation=true"
+
+    let choose =
+        "config set --topic gauges tansu.value.schema.subject=:.plant:meters-value"
+
+    Expect.equal (scene.Tool $"{choose} {framed}") "" "no warning"
+
+    scene.Tool "config set --topic gauges confluent.value.schema.validation=false"
+    |> ignore
+
+    Expect.stringContains (scene.Tool choose) framed "the warning"
     let readable = [ "{'watts':'4.50'}"; "{'watts':'0.53'}" ]
 
     for topic in [ "meters"; "gauges" ] do
@@ -141,6 +154,24 @@ let private contexts (scene: Scene) =
 
     let printed = scene.Ok "consume meters"
     Expect.equal printed [ @"{'watts':'\u0001Â'}"; @"{'watts':'\u00005'}" ] "Avro's own JSON"
+
+let private unframed (scene: Scene) =
+    for subject, bytes in [ "proto", "\008\007"; "avro", "\014"; "json", "{\"id\":7}" ] do
+        let topic = $"plain-{subject}"
+        scene.Ok($"produce {topic} --value-subject {subject}", "{'id':6}\n") |> ignore
+
+        scene.Tool $"config set --topic {topic} tansu.value.schema.subject={subject}"
+        |> ignore
+
+        scene.Ok($"produce {topic} --value-subject {subject}", "{'id':7}\n") |> ignore
+        Expect.equal (scene.Cat($"consume {topic} --from 1", "").Output) $"{bytes}\n" "the bytes"
+        Expect.equal (scene.Ok $"consume {topic}") [ "{'id':6}"; "{'id':7}" ] "with an id, and without"
+
+    let wider =
+        "{'type':'record','name':'O','fields':[{'name':'id','type':'int'},{'name':'n','type':'int','default':0}]}"
+
+    scene.Register("avro", "a.avsc", wider, [])
+    Expect.equal (scene.Ok "consume plain-avro --from 1") [ "{'id':7}" ] "by an earlier version"
 
 let private failures (scene: Scene) =
     let closed = $"http://127.0.0.1:{Machine.freePort ()}"
@@ -175,5 +206,5 @@ let tests =
 
         let scene = Scene(scratch, broker)
 
-        for step in [ formats; keys; mixed; contexts; failures ] do
+        for step in [ formats; keys; mixed; contexts; failures; unframed ] do
             step scene

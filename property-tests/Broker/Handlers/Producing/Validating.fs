@@ -246,6 +246,12 @@ let tests =
                     do! expect desk "users" (values [ good ]) [ 0, "subject people, which has no schema" ]
                     let! _ = register desk "people" format text
                     do! expect desk "users" (values [ good; bad ]) [ 1, "name" ]
+
+                    do!
+                        expect desk "users" (values [ named 1 good ]) [
+                            0, "set confluent.value.schema.validation=true"
+                        ]
+
                     do! expect desk "users" (values [ good ]) []
                 })
 
