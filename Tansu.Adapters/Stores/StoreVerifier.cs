@@ -63,8 +63,8 @@ public static class StoreVerifier
     }
 
     /// <summary>
-    /// Checks the reads that a restart needs: saves snapshots of a scratch log, opens the log anew, and loads them.
-    /// Then writes, reads, lists and deletes an object. Fails as <see cref="VerifyAsync"/> does.
+    /// Checks the reads that a restart needs: lists new entries of a scratch log, saves snapshots, opens the log anew,
+    /// and loads them. Then writes, reads, lists and deletes an object. Fails as <see cref="VerifyAsync"/> does.
     /// </summary>
     public static async Task VerifyRestartAsync(
         IStore store, StorePatience patience, CancellationToken cancellationToken)
@@ -104,6 +104,14 @@ public static class StoreVerifier
                     != AppendOutcome.Appended)
             {
                 throw new StoreUnavailableException($"{store.Description} did not confirm an entry; try again.");
+            }
+
+            if (store is IScratchLogs listing
+                && !await listing.ListsEntryAsync(name, number, cancellationToken).ConfigureAwait(false))
+            {
+                throw new StoreRefusedException(
+                    $"{store.Description} does not list a new entry of a log, so a starting broker could miss a gap "
+                    + "in the log. Use a store with consistent listings.");
             }
 
             await log.SaveSnapshotAsync(number, new ReadOnlySequence<byte>(content), cancellationToken)

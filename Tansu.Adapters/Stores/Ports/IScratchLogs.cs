@@ -22,6 +22,9 @@ internal interface IScratchLogs
     /// <summary>Opens a log whose name was never used, without looking for existing entries.</summary>
     IEventLog OpenScratch(string name);
 
+    /// <summary>Whether a listing that begins after an entry's predecessor has that entry.</summary>
+    Task<bool> ListsEntryAsync(string name, long number, CancellationToken cancellationToken);
+
     /// <summary>Deletes a scratch log, and the objects that checks of <c>If-Match</c> have left.</summary>
     /// <param name="name">The name of the scratch log.</param>
     /// <param name="entries">The number of entries in the log.</param>

@@ -305,6 +305,13 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
         return log;
     }
 
+    async Task<bool> IScratchLogs.ListsEntryAsync(string name, long number, CancellationToken cancellationToken)
+    {
+        var keys = new S3Keys(_client.Settings.Prefix, name);
+        return await _client.ListAsync(keys.Entries, keys.Entry(number - 1), pageKeys: 1000, cancellationToken)
+            .AnyAsync(found => found.Key == keys.Entry(number), cancellationToken).ConfigureAwait(false);
+    }
+
     async Task IScratchLogs.DropAsync(
         string name, long entries, int snapshots, int attempts, CancellationToken cancellationToken)
     {

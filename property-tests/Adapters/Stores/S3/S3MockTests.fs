@@ -64,6 +64,27 @@ let tests =
                     failsWith<StoreRefusedException> "a restart" (fun () ->
                         StoreVerifier.VerifyRestartAsync(store, StorePatience.None, none))
             })
+
+        testCaseTask "verifying finds a server whose listings from a key omit new entries" (fun () ->
+            task {
+                use mock = new S3Mock(ordinary)
+                use! store = openAt mock 0
+
+                let nothing =
+                    "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>"B
+
+                mock.Rule <-
+                    fun request ->
+                        if request.query.ContainsKey "start-after" then
+                            Instead(LoopbackHttp.Reply(200, [ "Content-Type", "application/xml" ], nothing))
+                        else
+                            Serve
+
+                do!
+                    failsWith<StoreRefusedException> "a start" (fun () ->
+                        StoreVerifier.VerifyRestartAsync(store, StorePatience.None, none))
+            })
+
         Contract.contract (
             "a mock",
             fun () ->
