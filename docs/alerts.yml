@@ -17,18 +17,12 @@ groups:
       - alert: TansuNoBrokers
         # A Pending pod has no address, so it is no target, and TansuDown cannot fire. The Helm chart's job is named
         # after its Deployment, for which kube-state-metrics tells an outage from a deliberate scale to zero.
-        # Without those metrics, a job with such a name must keep a target. Other jobs may scale to zero, as on Fly.
         expr: >-
           group by (cluster, namespace, job) (
             label_replace(
               kube_deployment_spec_replicas{deployment=~".*tansu.*"} > 0
               and kube_deployment_status_replicas_available == 0,
-              "job", "$1-metrics", "deployment", "(.*)")
-            or (
-              last_over_time(up{job=~".*tansu.*-metrics"}[1d])
-              unless on (cluster, namespace, job) label_replace(
-                last_over_time(kube_deployment_spec_replicas{deployment=~".*tansu.*"}[1d]),
-                "job", "$1-metrics", "deployment", "(.*)")))
+              "job", "$1-metrics", "deployment", "(.*)"))
           unless on (cluster, namespace, job) up
         for: 5m
         labels: { severity: critical }

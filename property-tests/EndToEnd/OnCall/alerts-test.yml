@@ -89,7 +89,6 @@ tests:
       - { series: 'kube_deployment_status_replicas_available{job="kube-state-metrics",namespace="pending",deployment="tansu"}', values: 2+0x10 0+0x19 }
       - { series: 'kube_deployment_spec_replicas{job="kube-state-metrics",namespace="never-scheduled",deployment="tansu"}', values: 3+0x30 }
       - { series: 'kube_deployment_status_replicas_available{job="kube-state-metrics",namespace="never-scheduled",deployment="tansu"}', values: 0+0x30 }
-      - { series: 'up{job="tansu-metrics",namespace="no-kube-state-metrics",instance="a"}', values: 1+0x10 stale }
       # Another cluster's brokers must not silence the alert.
       - { series: 'up{job="tansu-metrics",namespace="staging",instance="a"}', values: 1+0x30 }
     promql_expr_test:
@@ -98,13 +97,13 @@ tests:
         exp_samples:
           - { labels: '{alertname="TansuNoBrokers",namespace="pending",job="tansu-metrics"}', value: 1 }
           - { labels: '{alertname="TansuNoBrokers",namespace="never-scheduled",job="tansu-metrics"}', value: 1 }
-          - { labels: '{alertname="TansuNoBrokers",namespace="no-kube-state-metrics",job="tansu-metrics"}', value: 1 }
   - name: targets disappear on purpose
     interval: 1m
     input_series:
       - { series: 'up{job="tansu-metrics",namespace="scaled-to-zero",instance="a"}', values: 1+0x10 stale }
       - { series: 'kube_deployment_spec_replicas{job="kube-state-metrics",namespace="scaled-to-zero",deployment="tansu"}', values: 1+0x10 0+0x19 }
       - { series: 'kube_deployment_status_replicas_available{job="kube-state-metrics",namespace="scaled-to-zero",deployment="tansu"}', values: 1+0x10 0+0x19 }
+      - { series: 'up{job="tansu-metrics",namespace="no-kube-state-metrics",instance="a"}', values: 1+0x10 stale }
       - { series: 'up{job="tansu-metrics",namespace="uninstalled",instance="a"}', values: 1+0x10 stale }
       - { series: 'kube_deployment_spec_replicas{job="kube-state-metrics",namespace="uninstalled",deployment="tansu"}', values: 1+0x10 stale }
       - { series: 'kube_deployment_status_replicas_available{job="kube-state-metrics",namespace="uninstalled",deployment="tansu"}', values: 1+0x10 stale }
