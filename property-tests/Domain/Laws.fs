@@ -3,34 +3,89 @@ module Tansu.PropertyTests.Domain.Laws
 
 open System
 open Expecto
+open FsCheck.FSharp
 open Tansu.Domain
 open Tansu.PropertyTests
+open Tansu.PropertyTests.Histories
 open Tansu.PropertyTests.Domain.Given
 
-/// Creates a random command of a producer or administrator: mostly correct, often repeated, sometimes wrong.
-let private randomCommand (random: Random) (sent: ResizeArray<ShardCommand>) =
-    let key = partition (random.Next 3)
+/// A step of a producer, an administrator or the clock. A batch has one record and `more`.
+type ShardStep =
+    /// Sends one request without idempotence, with a partition and `more` for each batch.
+    | SendPlain of batches: (int * int) list
+    /// Sends the batch that follows the producer's last one.
+    | SendNext of producer: int * partition: int * more: int
+    | SendAny of producer: int * partition: int * more: int * epoch: int * sequence: int
+    /// Repeats the command that has this many later ones, or the first.
+    | Repeat of back: int
+    | DeleteBefore of partition: int * offset: int
+    | Forget
+    | RemoveTopic of topic: int
+    | Wait of milliseconds: int
 
-    match random.Next 12 with
-    | 0 when sent.Count > 0 -> sent[random.Next sent.Count]
-    | 1 -> DeleteRecords [| { Partition = key; BeforeOffset = random.NextInt64(-2L, 40L) } |]
-    | 2 -> ForgetExpired
-    | 3 when random.Next 10 = 0 -> RemoveTopics [| topicId (random.Next 3) |]
-    | 4
-    | 5
-    | 6 ->
-        AppendBatches [|
-            for _ in 0 .. random.Next 3 -> batch (partition (random.Next 3)) (random.Next(1, 6))
-        |]
-    | _ ->
-        AppendBatches [|
-            {
-                batch key (random.Next(1, 4)) with
-                    ProducerId = random.NextInt64 3L
-                    ProducerEpoch = int16 (random.Next 2)
-                    BaseSequence = random.Next 12
-            }
-        |]
+let private shardHistories =
+    // Most batches are of one producer and partition, so that it gets beyond the five that a partition remembers.
+    let mostlyFirst = Gen.frequency [ 2, Gen.constant 0; 1, below 3 ]
+    let plain = Gen.zip (below 3) (below 5)
+
+    ofLength 60 [
+        20,
+        Gen.choose (1, 3)
+        |> Gen.bind (fun count -> Gen.listOfLength count plain)
+        |> Gen.map SendPlain
+        40, Gen.map SendNext (Gen.zip3 mostlyFirst mostlyFirst (below 3))
+        20,
+        gen {
+            let! producer, number, more = Gen.zip3 (below 3) (below 3) (below 3)
+            let! epoch, sequence = Gen.zip (below 2) (below 12)
+            return SendAny(producer, number, more, epoch, sequence)
+        }
+        20, Gen.map Repeat (below 30)
+        10, Gen.map DeleteBefore (Gen.zip (below 3) (Gen.choose (-2, 39)))
+        10, Gen.constant Forget
+        1, Gen.map RemoveTopic (below 3)
+        10, Gen.map Wait (below 600)
+    ]
+
+/// Returns the command of a step, given the model and the earlier commands, newest first.
+let private commandOf (logs: PartitionModel.Log[]) (sent: ShardCommand list) (step: ShardStep) =
+    let send producer number more (epoch, sequence) =
+        let sent = { idempotent epoch sequence (more + 1) with Partition = partition number }
+        Some(AppendBatches [| { sent with ProducerId = int64 (producer: int) } |])
+
+    match step with
+    | SendPlain batches -> Some(AppendBatches [| for number, more in batches -> batch (partition number) (more + 1) |])
+    | SendNext(producer, number, more) -> send producer number more (PartitionModel.next (int64 producer) logs[number])
+    | SendAny(producer, number, more, epoch, sequence) -> send producer number more (int16 epoch, sequence)
+    | Repeat back -> List.tryLast (List.truncate (back + 1) sent)
+    | DeleteBefore(number, offset) ->
+        Some(DeleteRecords [| { Partition = partition number; BeforeOffset = int64 offset } |])
+    | Forget -> Some ForgetExpired
+    | RemoveTopic topic -> Some(RemoveTopics [| topicId topic |])
+    | Wait _ -> None
+
+/// Applies a command to the model, and compares its replies and offsets with those of the shard.
+let private compareWithModel (logs: PartitionModel.Log[]) nowMs command decision (state: ShardState) =
+    let change (update: PartitionModel.Log -> PartitionModel.Log) number = logs[number] <- update logs[number]
+
+    match command with
+    | AppendBatches batches ->
+        for batch, actual in Seq.zip batches (replies decision) do
+            let expected, log =
+                PartitionModel.append nowMs batch logs[batch.Partition.Partition]
+
+            logs[batch.Partition.Partition] <- log
+            Expect.equal actual expected "the model's reply"
+    | DeleteRecords [| request |] ->
+        change (PartitionModel.deleteBefore request.BeforeOffset) request.Partition.Partition
+    | ForgetExpired -> Seq.iter (change (PartitionModel.forgetExpired nowMs)) [ 0..2 ]
+    | RemoveTopics [| topic |] when topic = topicId 1 ->
+        Array.fill logs 0 logs.Length { PartitionModel.empty with IsRemoved = true }
+    | _ -> ()
+
+    for number, log in Array.indexed logs do
+        let actual = Shard.partition (partition number) state
+        Expect.equal (actual.LogStartOffset, actual.HighWatermark) (log.Start, log.End) "the model's offsets"
 
 let private isOrdered (partition: Partition) =
     let chunks = List.ofSeq partition.Chunks
@@ -81,41 +136,75 @@ let private acceptedBatchesFollow (before: ShardState) (decision: Decision<Shard
             next <- Map.add key (expected + int64 batch.LastOffsetDelta + 1L) next
         | _ -> ()
 
-let private history
-    (seed: int)
+/// Runs steps on a shard and on the model, and checks each. `plant` changes each new state as a bug would.
+let private play
+    (plant: ShardState -> ShardState)
     (check: ShardState -> Decision<ShardEvent, ShardReply> -> ShardState -> ShardCommand -> unit)
+    (steps: ShardStep list)
     =
-    let random = Random seed
-    let sent = ResizeArray()
+    let logs = Array.create 3 PartitionModel.empty
+    let mutable sent = []
     let mutable state = Shard.initial
     let mutable nowMs = 1L
 
-    for _ in 1..60 do
-        nowMs <- nowMs + random.NextInt64 60L
-        let command = randomCommand random sent
-        sent.Add command
-        let decision, next = act nowMs state command
-        check state decision next command
-        state <- next
+    for step in steps do
+        nowMs <-
+            match step with
+            | Wait milliseconds -> nowMs + int64 milliseconds
+            | _ -> nowMs + 1L
+
+        for command in Option.toList (commandOf logs sent step) do
+            let decision, next = act nowMs state command
+            compareWithModel logs nowMs command decision next
+            check state decision next command
+            sent <- command :: sent
+            state <- plant next
+
+let private offsetsAreContiguous plant =
+    play plant (fun before decision after _ ->
+        acceptedBatchesFollow before decision
+        holds before after)
+
+let private repetitionAddsNothing =
+    play id (fun _ first after command ->
+        match command with
+        | AppendBatches [| batch |] when batch.ProducerId >= 0L && first.Events.Length = 1 ->
+            let again = decideShard 1L after command
+            Expect.isEmpty again.Events "no event"
+
+            match replies first, replies again with
+            | [ Appended(one, _) ], [ Appended(other, _) ] -> Expect.equal other one "the same offset"
+            | _ -> failtest "accepted once, accepted again"
+        | _ -> ())
+
+let private rememberFourBatches (state: ShardState) =
+    let first = Shard.partition (partition 0) state
+
+    match first.Producers.TryGetValue 0L with
+    | true, producer when producer.Batches.Length = 5 ->
+        let producers =
+            first.Producers.SetItem(0L, { producer with Batches = producer.Batches[1..] })
+
+        {
+            state with
+                Partitions = state.Partitions.SetItem(partition 0, { first with Producers = producers })
+        }
+    | _ -> state
 
 let private shardLaws =
     testList "of a shard" [
-        Check.property "offsets are contiguous and nothing goes back" (fun (seed: int) ->
-            history seed (fun before decision after _ ->
-                acceptedBatchesFollow before decision
-                holds before after))
+        property 100 "offsets are contiguous and nothing goes back" shardHistories (offsetsAreContiguous id)
 
-        Check.property "a command that is repeated at once adds nothing for idempotent producers" (fun (seed: int) ->
-            history seed (fun _ first after command ->
-                match command with
-                | AppendBatches [| batch |] when batch.ProducerId >= 0L && first.Events.Length = 1 ->
-                    let again = decideShard 1L after command
-                    Expect.isEmpty again.Events "no event"
+        repetitionAddsNothing
+        |> property 100 "a command that is repeated at once adds nothing for idempotent producers" shardHistories
 
-                    match replies first, replies again with
-                    | [ Appended(one, _) ], [ Appended(other, _) ] -> Expect.equal other one "the same offset"
-                    | _ -> failtest "accepted once, accepted again"
-                | _ -> ()))
+        findsBug "a partition remembers only four batches" shardHistories (offsetsAreContiguous rememberFourBatches)
+
+        testCase "a failing history is printed as source"
+        <| fun () ->
+            let steps = [ SendPlain [ (0, 1) ]; DeleteBefore(2, -1); Forget ]
+            let source = "[\n    SendPlain [(0, 1)]\n    DeleteBefore (2, -1)\n    Forget\n]"
+            Expect.equal (toSource steps) source "the text"
     ]
 
 let private randomCatalogCommand (random: Random) =

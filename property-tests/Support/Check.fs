@@ -18,10 +18,11 @@ let seed: uint64 =
         | true, value -> value
         | false, _ -> failwith $"--seed {text}: expected a whole number"
 
+/// The gamma of SplitMix, FsCheck's generator, which has to be odd.
+let gamma = 0x9E3779B97F4A7C15UL
+
 /// Runs 100 cases with this run's seed. For another number: `{ Check.config with maxTest = … }`.
-let config =
-    // The second number is the gamma of SplitMix, which has to be odd.
-    { FsCheckConfig.defaultConfig with replay = Some(seed, 0x9E3779B97F4A7C15UL, None) }
+let config = { FsCheckConfig.defaultConfig with replay = Some(seed, gamma, None) }
 
 /// Property whose name is a sentence.
 let property name check =

@@ -1,26 +1,90 @@
-/// Random clients of a consumer group for GroupLaws.fs: their requests, and what they keep of the answers.
+/// The steps of a consumer group's history for GroupLaws.fs: requests, and what clients keep of the answers.
 module Tansu.PropertyTests.Domain.GroupClients
 
 open System
 open Expecto
+open FsCheck.FSharp
 open Tansu.Domain
+open Tansu.PropertyTests.Histories
 open Tansu.PropertyTests.Domain.Given
 open Tansu.PropertyTests.Domain.GroupGiven
 open Tansu.PropertyTests.Domain.GroupModel
+
+/// A step of one of the six clients, of a broker's timer, or of an administrator. Offsets are a topic and an offset for
+/// each of the first partitions. A stale timer was set before the group's last change.
+type GroupStep =
+    | Joins of client: int * skipsIdRequest: bool * canSkipAssignment: bool * offersSticky: bool
+    | JoinsAgain of client: int
+    | Syncs of client: int * generationsBehind: int * turn: int
+    | Commits of client: int * offsets: (int * int) list
+    | CommitsWithoutInstance of client: int * generationsBehind: int * offsets: (int * int) list
+    | OutsiderCommits of offsets: (int * int) list
+    | Leaves of client: int
+    | Restarts of client: int
+    | IsSeen of client: int
+    | JoinDelayEnds of isStale: bool
+    | JoinTimesOut of isStale: bool
+    | SyncTimesOut of isStale: bool
+    | SessionEnds of place: int * isStale: bool
+    | OffsetIsDeleted of topic: int * partition: int
+    | GroupIsDeleted
+    | TopicIsDeleted
+    | Holiday of hoursBeforeExpiry: int * hoursAfter: int
+    | ExpiryRuns
+
+/// Generates histories with this many steps.
+let histories (length: int) =
+    let client, isStale = below 6, oneIn 3
+    let hours = below (int (GroupSettings.Default.OffsetsRetentionMs / 3_600_000L))
+
+    let offsets =
+        Gen.choose (1, 2)
+        |> Gen.bind (fun count -> Gen.listOfLength count (Gen.zip (below 3) (below 100)))
+
+    let joins =
+        gen {
+            let! index = client
+
+            let! skipsIdRequest, canSkipAssignment, offersSticky =
+                Gen.zip3 (oneIn 4) (oneIn 2) (oneIn 3)
+
+            return Joins(index, skipsIdRequest, canSkipAssignment, offersSticky)
+        }
+
+    ofLength length [
+        72, joins
+        12, Gen.map JoinsAgain client
+        60, Gen.map Syncs (Gen.zip3 client (Gen.elements [ 0; 0; 0; 0; 1 ]) (below 10))
+        24, Gen.map Commits (Gen.zip client offsets)
+        12, Gen.map CommitsWithoutInstance (Gen.zip3 client (below 2) offsets)
+        12, Gen.map OutsiderCommits offsets
+        6, Gen.map Leaves client
+        12, Gen.map Restarts client
+        12, Gen.map IsSeen client
+        12, Gen.map JoinDelayEnds isStale
+        12, Gen.map JoinTimesOut isStale
+        12, Gen.map SyncTimesOut isStale
+        6, Gen.map SessionEnds (Gen.zip client isStale)
+        20, Gen.map OffsetIsDeleted (Gen.zip (below 3) (below 3))
+        2, Gen.constant GroupIsDeleted
+        1, Gen.constant TopicIsDeleted
+        1, Gen.map Holiday (Gen.zip hours hours)
+        2, Gen.constant ExpiryRuns
+    ]
 
 let private asked (history: History) command =
     submitTo history (AskGroup(groupId, command))
 
 /// Joins with the member id that the client knows, and keeps the answer.
-let join (history: History) (client: Client) =
+let join (history: History) (client: Client) (skipsIdRequest, canSkipAssignment, offersSticky) =
     let request = {
         newcomer (history.NewMemberId()) with
             MemberId = client.MemberId
             InstanceId = client.InstanceId
-            RequiresKnownMemberId = not (history.Chance 4)
-            CanSkipAssignment = history.Chance 2
+            RequiresKnownMemberId = not skipsIdRequest
+            CanSkipAssignment = canSkipAssignment
             Protocols = [|
-                if history.Chance 3 then
+                if offersSticky then
                     protocol "sticky"
                 protocol "range"
             |]
@@ -59,11 +123,9 @@ let joinAgain (history: History) (client: Client) =
         let after = asked history (Join request)
         expectOnly (JoinAwaits(request.MemberId, generation)) after
 
-/// Syncs the client. A leader assigns the partitions differently each time, so the test notices if a second
+/// Syncs the client. A leader assigns the partitions differently at each turn, so the test notices if a second
 /// assignment replaces the first.
-let sync (history: History) (client: Client) (generation: int) =
-    let turn = history.Random.Next 10
-
+let sync (history: History) (client: Client) (generation: int) (turn: int) =
     let request: GroupSync = {
         MemberId = client.MemberId
         InstanceId = client.InstanceId
@@ -106,12 +168,15 @@ let private finishCommit (history: History) (commit: GroupCommit) (after: World)
     match after.Reply with
     | OffsetsJudged refusals ->
         for offset, refusal in Array.zip commit.Offsets refusals do
-            if refusal.IsNone then
+            if refusal.IsNone && after.Events.IsEmpty then
+                let struct (stored, _) = history.Offsets[offset.Partition]
+                Expect.equal offset.Offset stored "only a repetition is not stored"
+            elif refusal.IsNone then
                 history.Offsets[offset.Partition] <- struct (offset.Offset, after.NowMs)
     | _ -> ()
 
 /// Commits offsets, and checks with the model whether the group may accept them.
-let commit (history: History) (memberId: string) (instanceId: string) (generation: int) =
+let private commit (history: History) (memberId: string) (instanceId: string) (generation: int) offsets =
     let request = {
         MemberId = memberId
         InstanceId = instanceId
@@ -119,8 +184,7 @@ let commit (history: History) (memberId: string) (instanceId: string) (generatio
         Broker = 1L
         KnownCommitEntry = 0L
         Offsets = [|
-            for index in 0 .. history.Random.Next 2 ->
-                offset (history.Random.Next(1, 4)) index (history.Random.NextInt64 100L)
+            for index, (topic, value) in List.indexed offsets -> offset (topic + 1) index (int64 (value: int))
         |]
     }
 
@@ -145,49 +209,30 @@ let commit (history: History) (memberId: string) (instanceId: string) (generatio
     Expect.equal after.Reply.IsOffsetsJudged mayCommit "only current members commit, or anybody to an empty group"
     finishCommit history request after
 
-let private randomMark (history: History) (mark: int64) =
-    if history.Chance 3 then mark - 1L else mark
+/// Fires a timer, which must change nothing if its mark is stale.
+let private fire (history: History) (mark: int64) (isStale: bool) (commandOf: int64 -> GroupCommand) =
+    let after = asked history (commandOf (if isStale then mark - 1L else mark))
 
-let private clock (history: History) =
-    let group = history.Group
-    let mark = randomMark history group.Classic.PhaseEntry
-
-    let command =
-        match history.Random.Next 3 with
-        | 0 -> EndJoin(mark, group.Classic.LastJoinEntry)
-        | 1 -> EndJoin(mark, -1L)
-        | _ -> EndSync mark
-
-    let after = asked history command
-
-    if mark <> group.Classic.PhaseEntry then
+    if isStale then
         expectOnly GroupDone after
 
-let private expire (history: History) =
-    let group = history.Group
+let private expire (history: History) (place: int) (isStale: bool) =
+    let members = Seq.toArray history.Group.Members.Values
 
-    if not group.Members.IsEmpty then
-        let one = Seq.item (history.Random.Next group.Members.Count) group.Members.Values
-        let mark = randomMark history one.SeenAtEntry
-        let after = asked history (ExpireMembers [| struct (one.MemberId, mark) |])
+    if members.Length > 0 then
+        let one = members[place % members.Length]
+        fire history one.SeenAtEntry isStale (fun mark -> ExpireMembers [| struct (one.MemberId, mark) |])
 
-        if mark <> one.SeenAtEntry then
-            expectOnly GroupDone after
-
-let private deleteOffset (history: History) =
-    let partition = key (history.Random.Next(1, 4)) (history.Random.Next 3)
+let private deleteOffset (history: History) (partition: TopicPartition) =
     let after = asked history (DeleteOffsets [| struct (partition, "not read") |])
 
     match after.Reply with
     | OffsetsDeletion [| OffsetGone |] -> history.Offsets.Remove partition |> ignore
     | _ -> ()
 
-/// Lets some days pass until all members have expired, and some more until their offsets may have expired too.
-let private holiday (history: History) =
-    let days () =
-        later (history.Random.NextInt64 history.World.Settings.OffsetsRetentionMs) history.World
-
-    history.World <- days ()
+/// Lets some hours pass until all members have expired, and some more until their offsets may have expired too.
+let private holiday (history: History) (hoursBeforeExpiry: int) (hoursAfter: int) =
+    history.World <- later (int64 hoursBeforeExpiry * 3_600_000L) history.World
 
     asked
         history
@@ -196,51 +241,51 @@ let private holiday (history: History) =
         |])
     |> ignore
 
-    history.World <- days ()
+    history.World <- later (int64 hoursAfter * 3_600_000L) history.World
     submitTo history ForgetExpired |> ignore
 
-/// Takes one random step of a random client, or of time.
-let step (history: History) =
-    let client = history.Clients[history.Random.Next history.Clients.Length]
-    history.World <- later (history.Random.NextInt64 2_000L) history.World
+let private take (history: History) (step: GroupStep) =
+    let clients, classic = history.Clients, history.Group.Classic
+    let submit command = submitTo history command |> ignore
 
-    match history.Random.Next 24 with
-    | 0
-    | 1
-    | 2
-    | 3
-    | 4
-    | 5 -> join history client |> ignore
-    | 6 -> joinAgain history client
-    | 7
-    | 8
-    | 9
-    | 10 -> sync history client client.Generation |> ignore
-    | 11 -> sync history client (client.Generation - 1) |> ignore
-    | 12
-    | 13 -> commit history client.MemberId client.InstanceId client.Generation
-    | 14 -> commit history client.MemberId null (client.Generation - history.Random.Next 2)
-    | 15 -> commit history "" null -1
-    | 16
-    | 17
-    | 18 -> clock history
-    | 19 when history.Chance 2 ->
-        asked history (Leave [| { MemberId = client.MemberId; InstanceId = client.InstanceId } |])
+    match step with
+    | Joins(index, skipsIdRequest, canSkipAssignment, offersSticky) ->
+        join history clients[index] (skipsIdRequest, canSkipAssignment, offersSticky)
         |> ignore
-    | 20 when history.Chance 2 -> expire history
-    | 21 ->
-        // The client restarts and has lost its member id.
-        client.MemberId <- ""
-        client.Parked <- None
-    | 22 ->
-        submitTo history (MarkMembersSeen [| struct (groupId, [| client.MemberId |]) |])
+    | JoinsAgain index -> joinAgain history clients[index]
+    | Syncs(index, behind, turn) -> sync history clients[index] (clients[index].Generation - behind) turn |> ignore
+    | Commits(index, offsets) ->
+        commit history clients[index].MemberId clients[index].InstanceId clients[index].Generation offsets
+    | CommitsWithoutInstance(index, behind, offsets) ->
+        commit history clients[index].MemberId null (clients[index].Generation - behind) offsets
+    | OutsiderCommits offsets -> commit history "" null -1 offsets
+    | Leaves index ->
+        asked
+            history
+            (Leave [|
+                { MemberId = clients[index].MemberId; InstanceId = clients[index].InstanceId }
+            |])
         |> ignore
-    | 23 when history.Chance 3 ->
-        match history.Random.Next 4 with
-        | 0 -> asked history DeleteGroup |> ignore
-        | 1 when history.Chance 4 -> submitTo history (RemoveTopics [| topicId 3 |]) |> ignore
-        | 2 -> holiday history
-        | _ -> submitTo history ForgetExpired |> ignore
-    | _ -> deleteOffset history
+    | Restarts index ->
+        clients[index].MemberId <- ""
+        clients[index].Parked <- None
+    | IsSeen index -> submit (MarkMembersSeen [| struct (groupId, [| clients[index].MemberId |]) |])
+    | JoinDelayEnds isStale ->
+        fire history classic.PhaseEntry isStale (fun mark -> EndJoin(mark, classic.LastJoinEntry))
+    | JoinTimesOut isStale -> fire history classic.PhaseEntry isStale (fun mark -> EndJoin(mark, -1L))
+    | SyncTimesOut isStale -> fire history classic.PhaseEntry isStale EndSync
+    | SessionEnds(place, isStale) -> expire history place isStale
+    | OffsetIsDeleted(topic, index) -> deleteOffset history (key (topic + 1) index)
+    | GroupIsDeleted -> submit (AskGroup(groupId, DeleteGroup))
+    | TopicIsDeleted -> submit (RemoveTopics [| topicId 3 |])
+    | Holiday(hoursBeforeExpiry, hoursAfter) -> holiday history hoursBeforeExpiry hoursAfter
+    | ExpiryRuns -> submit ForgetExpired
 
-    offsetsAgree history
+/// Takes the steps a second apart, and compares the group with the model after each. Returns the history.
+let play (steps: GroupStep list) (history: History) =
+    for step in steps do
+        history.World <- later 1_000L history.World
+        take history step
+        offsetsAgree history
+
+    history

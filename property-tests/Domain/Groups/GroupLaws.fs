@@ -3,22 +3,17 @@ module Tansu.PropertyTests.Domain.GroupLaws
 
 open System
 open Expecto
+open FsCheck.FSharp
 open Tansu.Domain
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Domain.GroupGiven
 open Tansu.PropertyTests.Domain.GroupModel
 open Tansu.PropertyTests.Domain.GroupClients
 
-let private maxSizes = [| 3; 100 |]
-
-/// Runs a random history with this many steps, each of which is checked.
-let private lived (seed: int) (steps: int) =
-    let history = History(seed, maxSizes[(seed &&& 1)])
-
-    for _ in 1..steps do
-        step history
-
-    history
+/// Checks a law after the steps, in a group that can be full and in one that cannot.
+let private after (law: History -> unit) (steps: GroupStep list) =
+    for maxSize in [ 3; 100 ] do
+        law (play steps (History maxSize))
 
 let private asked (history: History) command =
     submitTo history (AskGroup(groupId, command)) |> ignore
@@ -34,21 +29,21 @@ let private behave (history: History) (client: Client) =
             |> ValueOption.isNone
 
         if isIn then
-            (sync history client client.Generation).IsIsAssigned
+            (sync history client client.Generation client.Index).IsIsAssigned
         else
             if not (history.Group.Members.ContainsKey client.MemberId) then
                 client.MemberId <- ""
 
-            match join history client with
+            let habits = client.Index = 5, client.Index % 2 = 0, client.Index % 3 = 0
+
+            match join history client habits with
             | JoinRefused(MemberIdRequired, _) ->
-                join history client |> ignore
+                join history client habits |> ignore
                 false
             | JoinRefused(GroupMaxSizeReached, _) -> true
             | _ -> false
 
-let private comesToRest (seed: int) =
-    let history = lived seed 60
-
+let private comesToRest (history: History) =
     // Stop one of the two clients that share an instance id, or they would fence each other for ever.
     let living = history.Clients |> Array.filter (fun client -> client.Index <> 1)
     let alive = living |> Array.map _.MemberId |> Set.ofArray
@@ -74,9 +69,7 @@ let private comesToRest (seed: int) =
     expectPhase Stable history.World
     offsetsAgree history
 
-let private clocksEndEverything (seed: int) =
-    let history = lived seed 40
-
+let private clocksEndEverything (history: History) =
     if Group.isPreparing history.Group then
         asked history (EndJoin(history.Group.Classic.PhaseEntry, -1L))
 
@@ -97,17 +90,19 @@ let private clocksEndEverything (seed: int) =
     offsetsAgree history
 
 /// Applies events to a state that did not lead to them: `evolve` must accept them all the same.
-let private evolveIsTotal (seed: int) =
-    let events = (lived seed 30).Events.ToArray()
-    Random(seed).Shuffle events
-    let mutable group = (lived (seed + 1) 30).Group
+let private evolveIsTotal (steps: GroupStep list) =
+    let first, second = List.splitAt (steps.Length / 2) steps
+    let events = (play first (History 3)).Events.ToArray()
+    Random(1).Shuffle events
+    let mutable group = (play second (History 100)).Group
 
     for index, event in Array.indexed events do
         group <- Group.evolve group event { EntryNumber = int64 index; TimeMs = int64 index }
 
 let private reachesEverything () =
     let events =
-        Seq.collect (fun seed -> (lived seed 60).Events) [ 1..40 ] |> Seq.toArray
+        Gen.sampleWithSeed (FsCheck.Rnd 1UL) 0 40 (histories 60)
+        |> Array.collect (fun steps -> (play steps (History 100)).Events.ToArray())
 
     let kinds = [
         events |> Array.exists _.IsMemberJoined
@@ -129,15 +124,29 @@ let private reachesEverything () =
 
     Expect.all kinds id "every event, and generations that leave members out"
 
+let private ignoreGenerations (group: Group) command =
+    match command with
+    | AskGroup(id, CommitOffsets commit) when commit.Generation > 0 ->
+        AskGroup(id, CommitOffsets { commit with Generation = group.Generation })
+    | _ -> command
+
 let tests =
     testList "group laws" [
         testCase "the histories reach everything" reachesEverything
 
-        Check.property
+        Histories.property
+            50
             "members own by generation, only current ones commit, offsets stay, and every step is sound"
-            (fun (seed: int) -> lived seed 120 |> ignore)
+            (histories 120)
+            (after ignore)
 
-        Check.property "a group whose members behave comes to rest" comesToRest
-        Check.property "clocks end every wait and every silent member" clocksEndEverything
-        Check.property "evolve is total" evolveIsTotal
+        Histories.property 50 "a group whose members behave comes to rest" (histories 60) (after comesToRest)
+
+        after clocksEndEverything
+        |> Histories.property 50 "clocks end every wait and every silent member" (histories 40)
+
+        Histories.property 100 "evolve is total" (histories 60) evolveIsTotal
+
+        Histories.findsBug "a member of an earlier generation may commit" (histories 60) (fun steps ->
+            play steps (History(100, Plant = ignoreGenerations)) |> ignore)
     ]

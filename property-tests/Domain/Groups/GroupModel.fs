@@ -22,9 +22,11 @@ type Client = {
 }
 
 /// History of one group: its actual state, and what the model expects.
-type History(seed: int, maxSize: int) =
-    let random = Random seed
+type History(maxSize: int) =
+    let mutable memberIds = 0
 
+    /// Changes each command as a bug in the rules would, given the group.
+    member val Plant: Group -> ShardCommand -> ShardCommand = (fun _ command -> command) with get, set
     member val World = limited { GroupSettings.Default with MaxSize = maxSize } with get, set
     member val Events = ResizeArray<GroupEvent>()
     /// Number of times the group was deleted. Generations start anew each time.
@@ -51,14 +53,15 @@ type History(seed: int, maxSize: int) =
                 }
         |]
 
-    member _.Random = random
-    member _.Chance(oneIn: int) = random.Next oneIn = 0
     member this.Group = groupOf this.World
 
-    /// Creates a member id like a broker's, but the same in every run with this seed.
+    /// Creates a member id like a broker's, but the same in every run.
     member this.NewMemberId() =
         let bytes = Array.zeroCreate 16
-        random.NextBytes bytes
+        memberIds <- memberIds + 1
+
+        // The order of ids must not be that of the joins.
+        Random(memberIds).NextBytes bytes
 
         for index in 0..5 do
             bytes[index] <- byte (this.World.NowMs >>> (8 * (5 - index)))
@@ -133,8 +136,8 @@ let settle (history: History) =
 /// Submits a command and checks what must hold after each one.
 let submitTo (history: History) (command: ShardCommand) =
     let before = history.World
-    let after = submit command before
-    let again = submit command before
+    let after = submit (history.Plant history.Group command) before
+    let again = submit (history.Plant history.Group command) before
     Expect.equal again.Events after.Events "deciding is deterministic: the events"
     Expect.equal again.Reply after.Reply "deciding is deterministic: the reply"
 

@@ -16,6 +16,8 @@ type Shards(count: int) =
 
     member val NowMs = 1L with get, set
     member val Entry = 0L with get, set
+    /// Changes each new state as a bug in the rules would.
+    member val Plant: ShardState -> ShardState = id with get, set
     member _.Count = count
     member _.State shard = states[shard]
     member _.Log shard = log[shard]
@@ -30,7 +32,7 @@ type Shards(count: int) =
 
         let context = { EntryNumber = this.Entry; TimeMs = this.NowMs }
 
-        states[shard] <- evolveShard states[shard] decision.Events context
+        states[shard] <- this.Plant(evolveShard states[shard] decision.Events context)
         log[shard].AddRange decision.Events
 
         decision

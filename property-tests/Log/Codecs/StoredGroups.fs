@@ -219,11 +219,9 @@ let private snapshots =
             random.Shuffle shuffled
             Expect.equal (writtenState (withGroups shuffled)) bytes "the same bytes")
 
-        Check.propertyTimes 30 "and the tail after it come to what all events come to" (fun (seed: int) ->
-            let history = GroupModel.History(seed, 100)
-
-            for _ in 1..40 do
-                GroupClients.step history
+        Histories.property 30 "and the tail after it come to what all events come to" (GroupClients.histories 40)
+        <| fun steps ->
+            let history = GroupClients.play steps (GroupModel.History 100)
 
             let apply state (index, event: GroupEvent) =
                 let entry = { EntryNumber = int64 index + 1L; TimeMs = int64 index * 10L }
@@ -239,7 +237,7 @@ let private snapshots =
             let snapshot = writtenState (List.fold apply Shard.initial head)
             let resumed = List.fold apply (readState snapshot) tail
             expectSame resumed all
-            Expect.equal (writtenState resumed) (writtenState all) "the same bytes")
+            Expect.equal (writtenState resumed) (writtenState all) "the same bytes"
 
         testCase "of versions without groups still reads"
         <| fun () ->

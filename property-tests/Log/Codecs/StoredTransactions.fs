@@ -130,35 +130,39 @@ let private events =
 
 let private snapshots =
     testList "a snapshot" [
-        Check.propertyTimes 50 "and the tail after it come to what all events come to" (fun (seed: int) ->
-            let history = TransactionLaws.History(seed, 1 + abs (seed % 3))
+        Histories.property
+            50
+            "and the tail after it come to what all events come to"
+            (TransactionClients.histories 80)
+            (fun steps ->
+                let history =
+                    TransactionClients.History(TransactionGiven.Shards(1 + abs (hash steps % 3)))
 
-            for _ in 1..80 do
-                history.Step()
+                List.iter history.Take steps
 
-            for shard in 0 .. history.Shards.Count - 1 do
-                let apply state (index, event: ShardEvent) =
-                    let entry = { EntryNumber = int64 index + 1L; TimeMs = int64 index * 10L }
-                    Shard.evolve state (readEvent (writtenEvent event)) entry
+                for shard in 0 .. history.Shards.Count - 1 do
+                    let apply state (index, event: ShardEvent) =
+                        let entry = { EntryNumber = int64 index + 1L; TimeMs = int64 index * 10L }
+                        Shard.evolve state (readEvent (writtenEvent event)) entry
 
-                let log = List.ofSeq (Seq.indexed (history.Shards.Log shard))
-                let head, tail = List.splitAt (log.Length / 2) log
-                let all = List.fold apply Shard.initial log
-                let snapshot = writtenState (List.fold apply Shard.initial head)
-                let again = readState snapshot
-                Expect.equal (writtenState again) snapshot "the same bytes"
-                let resumed = List.fold apply again tail
-                Expect.equal (writtenState resumed) (writtenState all) "the same state"
-                Expect.equal resumed.Transactions.Count all.Transactions.Count "the same ids"
+                    let log = List.ofSeq (Seq.indexed (history.Shards.Log shard))
+                    let head, tail = List.splitAt (log.Length / 2) log
+                    let all = List.fold apply Shard.initial log
+                    let snapshot = writtenState (List.fold apply Shard.initial head)
+                    let again = readState snapshot
+                    Expect.equal (writtenState again) snapshot "the same bytes"
+                    let resumed = List.fold apply again tail
+                    Expect.equal (writtenState resumed) (writtenState all) "the same state"
+                    Expect.equal resumed.Transactions.Count all.Transactions.Count "the same ids"
 
-                for KeyValue(key, one) in all.Partitions do
-                    let other = Shard.partition key resumed
-                    Expect.equal (Partition.lastStableOffset other) (Partition.lastStableOffset one) "stable"
+                    for KeyValue(key, one) in all.Partitions do
+                        let other = Shard.partition key resumed
+                        Expect.equal (Partition.lastStableOffset other) (Partition.lastStableOffset one) "stable"
 
-                    Expect.equal
-                        (Partition.abortedBetween 0L 1000L other)
-                        (Partition.abortedBetween 0L 1000L one)
-                        "aborted")
+                        Expect.equal
+                            (Partition.abortedBetween 0L 1000L other)
+                            (Partition.abortedBetween 0L 1000L one)
+                            "aborted")
 
         testCase "of versions without transactions still reads"
         <| fun () ->
