@@ -130,7 +130,7 @@ let tests =
             testCase "see no anomaly in 16 seeds" (fun () ->
                 expectSound (Workers.runWhile _.Violations.IsEmpty Sound ClientRun.firstSeed 16))
 
-            Tier.all (testCase "see no anomaly in 200 more seeds, and every fault happens" coversEverything)
+            Tier.ci (testCase "see no anomaly in 200 more seeds, and every fault happens" coversEverything)
             inCi
                 "continue after a rollback"
                 (expectFixed 40 (fun plan -> plan.Injects LostTail && plan.Injected.Length = 1))

@@ -77,7 +77,7 @@ type Mishaps(pair: Pair, operator: PairOperator, groups: PairGroups, deletions: 
 
         if pair.IsRewound && source.IsOpen && Array.exists isBlind operator.Brokers then
             findings.Note $"{key} is written without a comparison of the stores"
-            pair.NeedsTableRebuild <- true
+            pair.MayLackTableRows <- true
 
     /// The standby must stay untouched beside an older source, until the operator promotes it.
     let rewindSource (isRunning: bool) (source: Site) (standby: Site) =

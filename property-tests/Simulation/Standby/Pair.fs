@@ -67,7 +67,7 @@ type Pair(world: World) =
     member val IsRewound = false with get, set
 
     /// Whether a table was written from such a source while the standby was unreachable (a limit of decision 0069).
-    member val NeedsTableRebuild = false with get, set
+    member val MayLackTableRows = false with get, set
 
     /// Copies a store to a new location.
     member _.Copy(original: Site) =

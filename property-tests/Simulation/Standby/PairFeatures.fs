@@ -100,7 +100,12 @@ type PairTable(pair: Pair) =
             if pair.Source.Epoch > 0 then
                 pair.Findings.Count "tables read after a failover"
 
-            List.sort own = owed || pair.NeedsTableRebuild
+            // A known gap excuses missing rows, but never a duplicate or a foreign one.
+            List.sort own =
+                (if pair.MayLackTableRows then
+                     List.filter (HashSet own).Contains owed
+                 else
+                     owed)
 
         let isWritten (topic: Topic) =
             let report = LakeRules.reportOf pair.Catalog topic
