@@ -6,6 +6,9 @@
 // known: restart|scaling|killed | consumer failed .*PLT_KFK
 // A message keeps the id of its coordinator for addOffset. A rejoin rewinds the stream, but keeps its buffered messages.
 // known: restart|scaling|killed|waking|outage|switchover | pipeline (failed|hangs|pauses|duplicates|replays)
+// A message that arrives during a rejoin has a null member id. No broker can parse its TxnOffsetCommit, which is
+// retried forever.
+// known: rejoin | pipeline hangs
 // The three retries last three seconds.
 // known: waking|outage | (producer|consumer) failed .*PLT_KFK_MULTIPLE
 // MessagesStream ends when its topic is deleted, and keeps fetching while its consumer rejoins.
