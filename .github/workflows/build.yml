@@ -98,9 +98,11 @@ jobs:
       - uses: actions/cache@v5
         with: { path: "${{ env.TEST_JARS }}", key: "kafka-${{ hashFiles('.ci/download-kafka') }}" }
       - run: .ci/download-kafka "$TEST_JARS"
-      - run: ./test all ${SEED:+--seed "$SEED"} --part ${{ matrix.part }}/${{ strategy.job-total }}
-        # Each night tries new random cases.
-        env: { SEED: "${{ github.event_name == 'schedule' && github.run_number || '' }}" }
+      - run: ./test "$TIER" ${SEED:+--seed "$SEED"} --part ${{ matrix.part }}/${{ strategy.job-total }}
+        env:
+          TIER: ${{ github.event_name == 'schedule' && 'all' || 'release' }}
+          # Each night tries new random cases.
+          SEED: ${{ github.event_name == 'schedule' && github.run_number || '' }}
 
   audit:
     runs-on: ubuntu-24.04

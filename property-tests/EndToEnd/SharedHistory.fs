@@ -157,4 +157,8 @@ let private onAzure () =
     }
 
 let tests =
-    testList "shared history" [ undo "S3" onS3; undo "PostgreSQL" onPostgres; undo "Azure" onAzure ]
+    testList "shared history" [
+        undo "S3" onS3
+        undo "PostgreSQL" onPostgres
+        Tier.release (undo "Azure" onAzure)
+    ]

@@ -39,10 +39,17 @@ let private sampleCase name (body: Sample -> unit) =
 let private choosing = [
     sampleCase "a tier includes the earlier ones, and the innermost mark counts" (fun sample ->
         let later = [ sample.Case "b"; Tier.ci (sample.Case "c"); Tier.quick (sample.Case "d") ]
-        let tests = [ sample.Case "a"; Tier.all (testList "list" later) ]
+
+        let tests = [
+            sample.Case "a"
+            Tier.all (testList "list" later)
+            Tier.release (sample.Case "e")
+        ]
+
         Expect.equal (sample.Run(tests, "--tier quick")) ("ad", 2, 0) "quick"
         Expect.equal (sample.Run(tests, "--tier ci")) ("acd", 3, 0) "ci"
         Expect.equal (sample.Run(tests, "--tier all")) ("abcd", 4, 0) "all"
+        Expect.equal (sample.Run(tests, "--tier release")) ("abcde", 5, 0) "release"
         Expect.equal (sample.Run(tests, "list --without list.c")) ("bd", 2, 0) "by name")
 
     sampleCase "a name fails the run if it has no test, or none that runs" (fun sample ->

@@ -20,5 +20,5 @@ let tests =
             ".ci/quickly env Configuration=Release dotnet format Tansu.sln --no-restore \
              --diagnostics IDE0161 --exclude Tansu.Codec/Generated --exclude **/*.fs --verify-no-changes"
         |> testCase "dotnet format changes nothing"
-        |> Tier.all
+        |> Tier.release
     ]

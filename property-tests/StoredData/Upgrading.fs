@@ -414,12 +414,16 @@ let tests =
         sharing
 
         for level, commit as release in releases do
-            on release "file"
-            on release "s3"
-            // Each release takes minutes to build. The last one keeps its data objects on S3 here.
-            on release "postgres" |> if release = List.last releases then Tier.ci else id
+            // Each release takes minutes to build, and as long on each store.
+            let daily tier =
+                if release = List.last releases then tier else Tier.release
+
+            on release "file" |> daily Tier.all
+            on release "s3" |> daily Tier.all
+            // The last release keeps its data objects on S3 here.
+            on release "postgres" |> daily Tier.ci
 
             if level >= StandbyRules.Level then
-                pairing commit
+                pairing commit |> daily Tier.all
     ]
     |> Tier.all

@@ -22,7 +22,7 @@ type private Arguments = {
 let private defaults = {
     names = []
     without = []
-    tier = Tier.All
+    tier = Tier.Release
     part = 1, 1
     journal = None
     resume = None
@@ -31,7 +31,8 @@ let private defaults = {
 
 let rec private parse arguments (rest: string list) =
     match rest with
-    | [] when arguments.onlyFailed && arguments.resume.IsNone -> Error "--failed works only with ./test all"
+    | [] when arguments.onlyFailed && arguments.resume.IsNone ->
+        Error "--failed works only with ./test all and ./test release"
     | [] -> Ok arguments
     | "--tier" :: name :: tail when Tier.byName.ContainsKey name ->
         parse { arguments with tier = Tier.byName[name] } tail

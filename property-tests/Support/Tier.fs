@@ -2,18 +2,20 @@ namespace Tansu.PropertyTests
 
 open Expecto
 
-/// The first of `./test`, `./test ci` and `./test all` that runs a test. Each tier includes the earlier ones.
+/// The first of `./test`, `./test ci`, `./test all` and `./test release` that runs a test. Each includes the earlier.
 [<RequireQualifiedAccess>]
 type Tier =
     | Quick
     | Ci
     | All
+    | Release
 
 /// Marks tests and lists with their tier. The innermost mark counts, and a test without a mark is quick.
 [<RequireQualifiedAccess>]
 module Tier =
     /// The tiers by their names on the command line.
-    let byName = Map [ "quick", Tier.Quick; "ci", Tier.Ci; "all", Tier.All ]
+    let byName =
+        Map [ "quick", Tier.Quick; "ci", Tier.Ci; "all", Tier.All; "release", Tier.Release ]
 
     let nameOf tier =
         byName |> Map.findKey (fun _ other -> other = tier)
@@ -33,6 +35,10 @@ module Tier =
     /// Marks a test that is too slow for the gate, or that needs the native binary.
     let all test =
         TestLabel(labelOf Tier.All, test, Normal)
+
+    /// Marks a slow repetition of a test that `./test all` has, such as with another release, store or layout.
+    let release test =
+        TestLabel(labelOf Tier.Release, test, Normal)
 
     /// Splits the labels of a test into its tier and the parts of its name.
     let split (labels: string list) =

@@ -201,4 +201,5 @@ let tests =
             "tables equal PostgreSQL after random changes and kills"
             (equalsSource "postgres" (ignore >> startPostgres))
         testCase "tables equal MySQL after random changes and kills" (equalsSource "mysql" startMySql)
+        |> Tier.release
     ]

@@ -59,5 +59,5 @@ let private copying (naming: string) () =
 let tests =
     testList "Flink writes each record once although it and the brokers are killed" [
         testCase "with a new transactional id for each checkpoint" (copying "INCREMENTING")
-        testCase "with a pool of transactional ids" (copying "POOLING")
+        testCase "with a pool of transactional ids" (copying "POOLING") |> Tier.release
     ]

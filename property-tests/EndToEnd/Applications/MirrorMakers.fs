@@ -119,4 +119,5 @@ let tests =
     testList "MirrorMaker" [
         testCase "moves a topic with an ACL and its group from Kafka, under kills" (migrating false)
         testCase "moves a topic with a table and its group back to Kafka, under kills" (migrating true)
+        |> Tier.release
     ]

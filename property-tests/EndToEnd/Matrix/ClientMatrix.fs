@@ -105,7 +105,12 @@ let tests =
         for event in MatrixEvents.all do
             for store, addresses in event.Layouts do
                 let cell = $"{event.Name}, {store}, {addresses}".ToLowerInvariant()
-                let tier = if cell = "rolling restart, s3, mixed" then Tier.ci else id
+
+                let tier =
+                    if cell = "rolling restart, s3, mixed" then Tier.ci
+                    elif (store, addresses) = List.last event.Layouts then id
+                    else Tier.release
+
                 // Default timeouts, such as KafkaJS's one second to connect, need a machine without other tests.
                 testCase cell (play cell event (store, addresses)) |> testSequenced |> tier
     ]

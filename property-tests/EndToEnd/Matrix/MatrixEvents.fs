@@ -11,6 +11,7 @@ open Tansu.PropertyTests.Stores
 type RoutineEvent = {
     Name: string
     Brokers: int
+    /// `./test all` runs only the last layout.
     Layouts: (Store * Addresses) list
     /// Whether pauses are limited, as for a planned restart.
     IsPlanned: bool
@@ -168,7 +169,7 @@ let private event name brokers layouts play = {
 
 let all = [
     {
-        event "rolling restart" 3 (everyAddress @ [ Postgres, Separate ]) rollingRestart with
+        event "rolling restart" 3 ((Postgres, Separate) :: everyAddress) rollingRestart with
             IsPlanned = true
     }
     { event "scaling" 3 everyAddress scaling with IsPlanned = true }

@@ -145,5 +145,7 @@ let private survives (store: string) make =
 let tests =
     testList "everywhere" [
         survives "directory" directory |> Tier.ci
-        yield! List.map Tier.all [ survives "s3" s3; survives "azure" azure; survives "postgres" postgres ]
+        survives "postgres" postgres |> Tier.all
+        survives "s3" s3 |> Tier.all
+        survives "azure" azure |> Tier.release
     ]

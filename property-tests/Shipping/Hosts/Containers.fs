@@ -205,4 +205,9 @@ let private strictImage =
         })
 
 let tests =
-    testList "in containers" [ onDebian "bullseye"; onDebian "trixie"; documentedImage; strictImage ]
+    testList "in containers" [
+        Tier.release (onDebian "bullseye")
+        onDebian "trixie"
+        documentedImage
+        strictImage
+    ]

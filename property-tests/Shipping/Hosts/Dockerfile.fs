@@ -33,4 +33,4 @@ let tests =
             task { buildAndRun () })
     ]
     |> JobQueue.heavy
-    |> Tier.all
+    |> Tier.release
