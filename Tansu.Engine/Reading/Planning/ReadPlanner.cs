@@ -99,7 +99,11 @@ internal sealed class ReadPlanner
     private void Share(Action<Lane> take)
     {
         var openCount = _lanes.Count(static lane => lane.IsOpen);
-        var averageBytes = Sweep(static _ => true, take, FreeBytes / 2) / Math.Max(1, openCount);
+        var plannedBytes = _lanes.Sum(static lane => lane.PlannedBytes);
+        Sweep(static _ => true, take, FreeBytes / 2);
+
+        // The average omits the gaps between chunks, or most partitions of a sparse subset would count as starved.
+        var averageBytes = (_lanes.Sum(static lane => lane.PlannedBytes) - plannedBytes) / Math.Max(1, openCount);
         var minBytes = averageBytes / StarvedShare;
 
         // Starved partitions first advance together, so that they share their requests.
@@ -113,10 +117,10 @@ internal sealed class ReadPlanner
     }
 
     /// <summary>
-    /// Visits the chunks of the chosen partitions, oldest first, and returns the bytes that they take. Leaves half of
-    /// the remaining requests and chunks to later sweeps.
+    /// Visits the chunks of the chosen partitions, oldest first. Leaves half of the remaining requests and chunks to
+    /// later sweeps.
     /// </summary>
-    private long Sweep(Func<Lane, bool> isChosen, Action<Lane> take, long maxBytes)
+    private void Sweep(Func<Lane, bool> isChosen, Action<Lane> take, long maxBytes)
     {
         var freeBytes = FreeBytes;
         var maxRequests = (_ranges.Count + _price.MaxRequests) / 2;
@@ -134,8 +138,6 @@ internal sealed class ReadPlanner
                 oldest.Enqueue(next, next);
             }
         }
-
-        return freeBytes - FreeBytes;
 
         bool IsDue(Lane lane) => !_isFull && lane.IsOpen && isChosen(lane);
     }

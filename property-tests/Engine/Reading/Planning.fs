@@ -93,6 +93,14 @@ let private replay
 
     List.ofSeq plans
 
+/// Counts the requests with which one in `every` of 400 unevenly used partitions is read from 100 objects.
+let private requestsForSubset (random: Random) (skew: float) (every: int) (memoryBytes: int) =
+    let entries =
+        List.init 100 (fun _ -> List.init 40 (fun _ -> int (400.0 * random.NextDouble() ** skew), 370))
+
+    let subset = layOut 400 entries |> Array.chunkBySize every |> Array.map Array.head
+    replay subset memoryBytes 0 (fun _ -> false) |> List.sumBy _.Ranges.Count
+
 let tests =
     testList "read plans" [
         Check.propertyTimes 50 "any layout is served in order, within the limits" (fun (seed: int) ->
@@ -114,14 +122,11 @@ let tests =
         Check.propertyTimes 12 "a subset of thin partitions takes at most 1.5 requests per object" (fun (seed: int) ->
             let random = Random(seed + int Check.seed)
             let skew = float (random.Next(1, 4))
-            let every = random.Next(1, 6)
+            requestsForSubset random skew (random.Next(1, 6)) (random.Next(400_000, 2_000_000)) <= 150)
 
-            let entries =
-                List.init 100 (fun _ -> List.init 40 (fun _ -> int (400.0 * random.NextDouble() ** skew), 370))
-
-            let subset = layOut 400 entries |> Array.chunkBySize every |> Array.map Array.head
-            let plans = replay subset (random.Next(400_000, 2_000_000)) 0 (fun _ -> false)
-            (plans |> List.sumBy _.Ranges.Count) <= 150)
+        testCase "the gaps around a sparse subset do not make its partitions count as starved" (fun () ->
+            for seed in 1..10 do
+                Expect.isLessThanOrEqual (requestsForSubset (Random seed) 3.0 5 470_000) 150 "requests")
 
         testCase "new records are not starved by the backlog of other partitions" (fun () ->
             let backlog = List.replicate 600 [ 0, 1000; 1, 1000 ]
