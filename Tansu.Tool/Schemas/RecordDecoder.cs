@@ -79,19 +79,9 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
             return null;
         }
 
-        // Unframed Avro can look framed, so the topic's setting comes first. Earlier records may still have an id.
+        // A topic without framing may still have earlier records with an id.
         var json = isKey ? _key : _value;
         string? problem = null;
-        foreach (var version in _subjects[new(partition.Topic, isKey)].Unframed)
-        {
-            if (TryDecode(new(0, null, payload, IsFramed: false), version, json) is not { } misfit)
-            {
-                return json.WrittenMemory;
-            }
-
-            problem ??= misfit;
-        }
-
         if (Framing.TryRead(record, isKey, out var framing))
         {
             var (schema, absence) = _schemas[new(partition.Topic, isKey, framing.Id, framing.SchemaGuid)];
@@ -100,6 +90,16 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
             {
                 return json.WrittenMemory;
             }
+        }
+
+        foreach (var version in _subjects[new(partition.Topic, isKey)].Unframed)
+        {
+            if (TryDecode(new(0, null, payload, IsFramed: false), version, json) is not { } misfit)
+            {
+                return json.WrittenMemory;
+            }
+
+            problem ??= misfit;
         }
 
         if (problem is not null && _noted.Count < MaxNotes && _noted.Add(problem))
@@ -144,25 +144,28 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     private async Task<Schema> ParseAsync(RegisteredSchema found, CancellationToken cancellationToken) =>
         SchemaFormats.ParseStored(found.Format, found.Text, await registry.ReferencesAsync(found, cancellationToken));
 
-    /// <summary>Fetches a subject's schemas, newest first, which is the order in which tables try them.</summary>
+    /// <summary>
+    /// Fetches a subject's binary schemas, newest first, as tables try them. Unframed JSON is readable as it is, so it
+    /// is never rewritten, and a failure of the registry does not end the command.
+    /// </summary>
     private async Task<Schema[]> VersionsAsync(TopicSubject subject, CancellationToken cancellationToken)
     {
         var schemas = new List<Schema>();
-        var versions = await registry.VersionsAsync(subject.Name, withDeleted: true, cancellationToken);
-        foreach (var version in versions.OrderDescending().Take(MaxVersions))
+        try
         {
-            try
+            var versions = await registry.VersionsAsync(subject.Name, withDeleted: true, cancellationToken);
+            foreach (var version in versions.OrderDescending().Take(MaxVersions))
             {
                 var found = await registry.SearchAsync(subject.Name, version, withDeleted: true, cancellationToken);
-                if (found is not null)
+                if (found is { Format: not "JSON" })
                 {
                     schemas.Add(await ParseAsync(found, cancellationToken));
                 }
             }
-            catch (SchemaException invalid)
-            {
-                errors.WriteLine($"note: version {version} of subject {subject.Name} is invalid: {invalid.Message}");
-            }
+        }
+        catch (Exception failure) when (failure is KafkaClientException or SchemaException)
+        {
+            errors.WriteLine($"note: data of subject {subject.Name} may be printed undecoded: {failure.Message}");
         }
 
         return [.. schemas];

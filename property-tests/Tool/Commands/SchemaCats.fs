@@ -167,6 +167,14 @@ let private unframed (scene: Scene) =
         Expect.equal (scene.Cat($"consume {topic} --from 1", "").Output) $"{bytes}\n" "the bytes"
         Expect.equal (scene.Ok $"consume {topic}") [ "{'id':6}"; "{'id':7}" ] "with an id, and without"
 
+    Expect.equal (scene.Cat("produce plain-json", "{'id': 8}\n").ExitCode) 0 "plain JSON"
+    Expect.equal (scene.Ok "consume plain-json --from 2") [ "{'id': 8}" ] "JSON is not rewritten"
+
+    let closed = $"--registry http://127.0.0.1:{Machine.freePort ()} --timeout-ms 1000"
+    let ran = scene.Cat($"consume plain-json --from 2 {closed}", "")
+    Expect.equal (ran.ExitCode, ran.Output) (0, "{\"id\": 8}\n") "without a registry"
+    Expect.stringContains ran.Error "may be printed undecoded" "the note"
+
     let wider =
         "{'type':'record','name':'O','fields':[{'name':'id','type':'int'},{'name':'n','type':'int','default':0}]}"
 
