@@ -79,7 +79,7 @@ internal sealed class Evolution
         (_, var kind) when type.Kind == DataKind.Time => kind is DataKind.Time or DataKind.Long,
         (DataKind.Int, DataKind.Long) or (DataKind.Float, DataKind.Double) or (DataKind.Text, DataKind.Bytes) => true,
         (DataKind.Long, DataKind.Int) or (DataKind.Double, DataKind.Float) => mayWiden,
-        (DataKind.Long, DataKind.Decimal) => type.IsUnsigned && column is { Precision: UnsignedDigits, Scale: 0 },
+        (DataKind.Long, DataKind.Decimal) => type.MayOverflow && column is { Precision: UnsignedDigits, Scale: 0 },
 
         // Iceberg allows more digits, but Polars then refuses the older files.
         (DataKind.Decimal, DataKind.Decimal) => type.Scale == column.Scale && type.Precision <= column.Precision,

@@ -58,6 +58,7 @@ internal sealed partial class JsonWalker
             JsonTypes.Boolean => new Node(name, DataKind.Boolean),
             JsonTypes.Integer => new Node(name, DataKind.Long)
             {
+                MayOverflow = _schema is not null,
                 IsUnsigned = _schema is not null && uses.Exists(use => Array.Exists(use.Rules.Bounds, IsUnsignedLimit)),
             },
             JsonTypes.Number or JsonTypes.Fraction => Agreed(uses, JsonTypes.Number, ScaleOf) is { } scale

@@ -70,9 +70,6 @@ internal sealed partial class JsonWalker : DatumWalker
             case (DataKind.Boolean, JsonValueKind.True or JsonValueKind.False):
                 sink.Number(value.ValueKind == JsonValueKind.True ? 1 : 0);
                 break;
-            case (DataKind.Long, JsonValueKind.Number) when !node.IsUnsigned && value.TryGetInt64(out var number):
-                sink.Number(number);
-                break;
             case (DataKind.Long, JsonValueKind.Number):
                 Integer(node, value, sink);
                 break;
@@ -129,12 +126,12 @@ internal sealed partial class JsonWalker : DatumWalker
     /// <summary>Hands over an integer that may exceed its column. The record is valid, so it keeps its row.</summary>
     private void Integer(Node node, JsonElement value, ValueSink sink)
     {
-        if ((value.TryGetUInt64(out var small) ? small : Unscaled(value, 0)) is { } number && sink.TryInteger(number))
+        if ((value.TryGetInt64(out var small) ? small : Unscaled(value, 0)) is { } number && sink.TryInteger(number))
         {
             return;
         }
 
-        if (_schema is null)
+        if (!node.MayOverflow)
         {
             sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the number is not a 64-bit integer");
             return;

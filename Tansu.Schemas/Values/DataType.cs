@@ -24,7 +24,10 @@ public class DataType(string name, DataKind kind, params DataType[] parts)
     /// <summary>Whether the text is JSON, which stands for a value that no other kind can hold.</summary>
     public bool IsJson { get; init; }
 
-    /// <summary>Whether a long may reach 2^64 - 1. Its values come by <see cref="ValueSink.TryInteger"/>.</summary>
+    /// <summary>Whether values may exceed a long, and so come by <see cref="ValueSink.TryInteger"/>.</summary>
+    public bool MayOverflow { get; init; }
+
+    /// <summary>Whether such a long is declared to reach 2^64 - 1.</summary>
     public bool IsUnsigned { get; init; }
 
     /// <summary>The notes of Kafka Connect on the type, which only rows from Kafka Connect heed.</summary>

@@ -122,7 +122,9 @@ let tests =
         Check.propertyTimes 12 "a subset of thin partitions takes at most 1.5 requests per object" (fun (seed: int) ->
             let random = Random(seed + int Check.seed)
             let skew = float (random.Next(1, 4))
-            requestsForSubset random skew (random.Next(1, 6)) (random.Next(400_000, 2_000_000)) <= 150)
+
+            requestsForSubset random skew (random.Next(1, 6)) (random.Next(400_000, 2_000_000))
+            <= 150)
 
         testCase "the gaps around a sparse subset do not make its partitions count as starved" (fun () ->
             for seed in 1..10 do

@@ -101,10 +101,10 @@ let private unsigned = hashOf ",'minimum':0,'maximum':18446744073709551615"
 let private restsOf (rows: Rows) = [ for row in rows.ToJson() -> string row["kafka_rest"] |> _.Replace('"', '\'') ]
 
 let private largeIntegers = [
-    test "an integer whose maximum is near 2^64 gets a decimal column" {
+    test "an integer whose maximum is near 2^64 gets a decimal column, which it keeps without that maximum" {
         for dialect in [ Dialect.Iceberg; Dialect.Delta ] do
             let rows =
-                translated dialect [ unsigned, "{'h':18446744073709551615}"; unsigned, "{'h':7}" ]
+                translated dialect [ unsigned, "{'h':18446744073709551615}"; hashOf "", "{'h':7}" ]
 
             Expect.equal (columnsOf rows) [ "h:Decimal(20,0)" ] "the columns"
             let stored = read (fst (write [ rows ]))
