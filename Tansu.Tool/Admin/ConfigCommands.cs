@@ -2,7 +2,6 @@ using Tansu.Client;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Tool.Connecting;
-using Tansu.Tool.Schemas;
 using Tansu.Tool.Terminal;
 using Config = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResourceResult;
 

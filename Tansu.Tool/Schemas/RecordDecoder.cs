@@ -4,6 +4,7 @@ using Tansu.Codec;
 using Tansu.Codec.Records;
 using Tansu.Schemas;
 using Tansu.Schemas.Formats;
+using Tansu.Tool.Connecting;
 
 namespace Tansu.Tool.Schemas;
 

@@ -1,7 +1,7 @@
 using Tansu.Client;
 using Tansu.Codec;
 
-namespace Tansu.Tool.Schemas;
+namespace Tansu.Tool.Connecting;
 
 /// <summary>The subject of a topic's keys or values.</summary>
 /// <param name="Name">The subject that the topic's configuration names, or else the usual one.</param>
