@@ -146,8 +146,8 @@ async function skip(user) {
     await check(user, 'members');
     assert.equal(await page.locator('dialog tbody tr').count(), 1);
     await press('Skip');
-    await page.locator('.banner').waitFor({ state: 'detached' });
     await page.locator('dialog[open]').waitFor({ state: 'detached' });
+    await page.locator('.banner').waitFor({ state: 'detached' });
 }
 
 async function deadLetters(user, producer, fixed) {

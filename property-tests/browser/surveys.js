@@ -11,7 +11,7 @@ async function look(page, name) {
 }
 
 exports.surveys = async ({ page, kafka, see, row, open, press, type }) => {
-    await row(/1 table is failing, lagging or incomplete. .*\dZ Run tansu lake status to see the cause/);
+    await row(/1 table is failing, lagging or incomplete. .* ago Run tansu lake status to see the cause/);
     await see('The charts cover all 3 brokers');
     assert.equal(await page.locator('.banner.good').count(), 0);
     await look(page, 'overview');

@@ -92,6 +92,8 @@ let private bypassing =
 
             let filesWith (text: string) =
                 Directory.GetFiles(Path.Combine(scratch.Path, "data"), "*", SearchOption.AllDirectories)
+                // The broker holds its lock file exclusively.
+                |> Array.filter (fun path -> Path.GetFileName path <> "lock")
                 |> Array.filter (fun path -> File.ReadAllText(path, Encoding.Latin1).Contains text)
 
             use broker = RealBroker.Start(scratch.Path, [], environment)
