@@ -6,6 +6,7 @@
 // known: restart|scaling|killed | consumer failed .*PLT_KFK
 // A message keeps the id of its coordinator for addOffset. A rejoin rewinds the stream, but keeps its buffered messages.
 // known: restart|scaling|killed|waking|outage|switchover | pipeline (failed|hangs|pauses|duplicates|replays)
+// known: rejoin | pipeline duplicates
 // A message that arrives during a rejoin has a null member id. No broker can parse its TxnOffsetCommit, which is
 // retried forever.
 // known: rejoin | pipeline hangs
