@@ -415,15 +415,14 @@ let tests =
 
         for level, commit as release in releases do
             // Each release takes minutes to build, and as long on each store.
-            let daily tier =
-                if release = List.last releases then tier else Tier.release
+            let tier = if release = List.last releases then id else Tier.release
 
-            on release "file" |> daily Tier.all
-            on release "s3" |> daily Tier.all
+            tier (on release "file")
+            tier (on release "s3")
             // The last release keeps its data objects on S3 here.
-            on release "postgres" |> daily Tier.ci
+            tier (on release "postgres")
 
             if level >= StandbyRules.Level then
-                pairing commit |> daily Tier.all
+                tier (pairing commit)
     ]
     |> Tier.all
