@@ -113,7 +113,9 @@ let private bypassing =
 
             Expect.isNonEmpty (filesWith "record-of-gone") "before the erasure"
             let! _ = Running.succeed broker.Bootstrap (words "topic delete gone")
-            let! _ = Running.succeed broker.Bootstrap [ "erase" ]
+            // A slow erasure prints its progress.
+            let! erased = Running.run broker.Bootstrap [ "erase" ]
+            Expect.equal erased.ExitCode 0 erased.Error
             Expect.isEmpty (filesWith "record-of-gone") "after the erasure"
 
             use copy =
