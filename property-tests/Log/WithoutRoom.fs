@@ -156,4 +156,29 @@ let tests =
                     let! offset = (append one (partition 0) 100).WaitAsync patience
                     Expect.equal offset 1L "when there is room"
                 })
+
+        testCaseTask "producers leave the headroom to a pass that frees space" (fun () ->
+            task {
+                let space, capacityBytes = MemorySpace(), 4_000_000L
+
+                use store =
+                    new MemoryStore(space, StoreOptions(MemoryCapacityBytes = capacityBytes))
+
+                let! one = openOn store id (optionsFor TimeSpan.Zero 150 ignore) 0L
+                store.Room.IsMakingRoom <- true
+
+                // A pass can start a producer's upload, which must not inherit its rights.
+                BackgroundTraffic.IsCurrent <- true
+                let refusals = ResizeArray()
+
+                for _ in 1..40 do
+                    let! isTold = isFull (append one (partition 0) 10_000)
+                    refusals.Add isTold
+
+                Expect.equal (refusals[0], refusals[39]) (false, true) "only records that fit are accepted"
+                let freeBytes = capacityBytes - space.Usage.Bytes
+                Expect.isGreaterThan freeBytes (store.Room.WorkingBytes / 3L) "free bytes"
+                let segment = Buffers.ReadOnlySequence(Array.zeroCreate<byte>(int freeBytes))
+                do! store.Blobs.PutAsync("data/segment", segment, CancellationToken.None)
+            })
     ]

@@ -17,12 +17,15 @@ internal sealed class FileBlobs(FileStoreContext context, string root) : IBlobSt
     public async ValueTask PutAsync(string name, ReadOnlySequence<byte> content, CancellationToken cancellationToken)
     {
         var path = PathOf(name);
+
+        // The disk's threads do not have the caller's execution context.
+        var mayTakeWorkingRoom = context.Room is { MayTakeWorkingRoom: true };
         await context.SharedIo
             .RunAsync(
                 $"Writing {path}",
                 () =>
                 {
-                    context.Room?.RequireForObject(content.Length);
+                    context.Room?.RequireForObject(content.Length, mayTakeWorkingRoom);
                     context.Write(
                         () =>
                         {

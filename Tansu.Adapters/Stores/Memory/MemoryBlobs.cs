@@ -11,7 +11,7 @@ internal sealed class MemoryBlobs(
     {
         StoreNames.CheckBlob(name);
         cancellationToken.ThrowIfCancellationRequested();
-        room?.RequireForObject(content.Length);
+        room?.RequireForObject(content.Length, room.MayTakeWorkingRoom);
         var blob = new Blob(usage.Add(content.ToArray()), timeProvider.GetUtcNow());
         lock (objects.Gate)
         {

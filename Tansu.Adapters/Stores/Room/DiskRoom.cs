@@ -62,8 +62,11 @@ public sealed class DiskRoom
     /// <inheritdoc cref="RoomPlan.PortionBytes"/>
     internal long PortionBytes => RoomPlan.PortionBytes(_totalBytes, _freeBytes);
 
-    /// <summary>Whether a pass makes room now. Objects may then take the working room, and half the reserve.</summary>
+    /// <summary>Whether a pass makes room now. Its objects may take the working room, and half the reserve.</summary>
     internal bool IsMakingRoom { get; set; }
+
+    /// <summary>Whether the caller may take the working room. The uploads of producers never may.</summary>
+    internal bool MayTakeWorkingRoom => IsMakingRoom && BackgroundTraffic.IsCurrent;
 
     /// <summary>Called when room has become short. Must not block or throw.</summary>
     internal Action? OnShort { get; set; }
@@ -130,11 +133,13 @@ public sealed class DiskRoom
     }
 
     /// <summary>Refuses an object that would take the room which making room needs.</summary>
+    /// <param name="bytes">The object's length.</param>
+    /// <param name="mayTakeWorkingRoom"><see cref="MayTakeWorkingRoom"/>, as the object's writer saw it.</param>
     /// <exception cref="StoreUnavailableException">The object does not fit.</exception>
-    internal void RequireForObject(long bytes)
+    internal void RequireForObject(long bytes, bool mayTakeWorkingRoom)
     {
         Look();
-        if (!IsMakingRoom && bytes > SmallObjectBytes && !RoomPlan.Fits(_totalBytes, _freeBytes, bytes))
+        if (!mayTakeWorkingRoom && bytes > SmallObjectBytes && !RoomPlan.Fits(_totalBytes, _freeBytes, bytes))
         {
             throw Refusal;
         }

@@ -22,6 +22,7 @@ internal sealed class RoomMaker(
         // The disk has reported its lack of room, and usual passes report damage. Only a first failure is reported.
         scope.Guard.FailedReads = 1;
         disk.IsMakingRoom = true;
+        BackgroundTraffic.IsCurrent = true;
         scope.Space.IsLifted = true;
         try
         {
