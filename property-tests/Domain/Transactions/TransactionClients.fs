@@ -159,10 +159,8 @@ type History(shards: Shards) =
             tryAppend batch |> ignore
 
     /// The offsets that the model expects a read_committed consumer to get from a partition.
-    member _.Committed(partition: int) =
-        [
-            for number, offset, transaction in acknowledged do
-                if number = partition && committed.Contains transaction then
-                    offset
-        ]
-        |> List.distinct
+    member _.Committed(partition: int) = [
+        for number, offset, transaction in acknowledged do
+            if number = partition && committed.Contains transaction then
+                offset
+    ]
