@@ -69,7 +69,7 @@ internal sealed class UrgentCompaction(
         return hasFreed ? Pause.None : Pause.Of(PauseInVain);
     }
 
-    /// <summary>Makes room if that is due. Returns whether it has made ample room. Never fails.</summary>
+    /// <summary>Makes room if that is due. Returns whether to go on without a pause. Never fails.</summary>
     private async Task<bool> MakeRoomAsync(DiskRoom disk)
     {
         if (disk.Look() == RoomLevel.Ample || !IsDue(disk))
@@ -78,16 +78,25 @@ internal sealed class UrgentCompaction(
         }
 
         var clock = options.TimeProvider;
-        var (begun, catalogEntry) = (clock.GetTimestamp(), catalog.EntryNumber);
+        var (begun, catalogEntry, withRoom) = (clock.GetTimestamp(), catalog.EntryNumber, disk.TimesWithRoom);
+        disk.HasRefusedObject = false;
         await TryAsync(catalog.FinishRemovalsAsync(options.StoreTimeout));
         foreach (var shard in shards.All.TakeWhile(_ => !turn.Stopping.IsCancellationRequested))
         {
             await TryAsync(shard.Compactor.MakeRoomAsync(disk, turn.Stopping));
         }
 
-        disk.NoteMade();
-        _lastAttempt = (clock.GetTimestamp(), clock.GetElapsedTime(begun), catalogEntry, ShardEntries);
-        return disk.Level == RoomLevel.Ample;
+        // Producers may have refilled the disk meanwhile, after retention ran or after the attempt saw enough room.
+        // Rejecting them now would leave the log unchanged, and so postpone the next attempt for a whole interval.
+        var isOutdated = disk.TimesWithRoom != withRoom;
+        if (!isOutdated)
+        {
+            disk.NoteMade();
+        }
+
+        _lastAttempt =
+            (clock.GetTimestamp(), clock.GetElapsedTime(begun), catalogEntry, isOutdated ? -1 : ShardEntries);
+        return disk.Level == RoomLevel.Ample || (isOutdated && disk.MustWait);
 
         async Task TryAsync(Task work)
         {
@@ -112,7 +121,7 @@ internal sealed class UrgentCompaction(
 
         var pause = catalog.EntryNumber != catalogEntry ? TimeSpan.Zero
             : ShardEntries == shardEntries ? turn.Interval
-            : disk.Level >= RoomLevel.Full ? took * 3
+            : disk.Level >= RoomLevel.Full || disk.HasRefusedObject ? took * 3
             : turn.LeastPause;
         return options.TimeProvider.GetElapsedTime(endedAt) >= pause;
     }

@@ -298,7 +298,7 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     /// </summary>
     public void RefuseWithoutRoom(DiskRoom? disk)
     {
-        var level = disk?.Admit(RecordBytes()) ?? RoomLevel.Ample;
+        var level = disk?.Admit(RecordBytes(), UploadedBytes()) ?? RoomLevel.Ample;
         _fullDisk = level >= RoomLevel.Full ? (level == RoomLevel.Exhausted, disk!.Refusal) : null;
         foreach (var pending in commands)
         {
@@ -316,6 +316,9 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
             pending.GiveUp(reason);
         }
     }
+
+    private long UploadedBytes() =>
+        commands.Sum(static pending => pending.DataObject is null ? 0L : pending.Payload.Length);
 
     private long RecordBytes()
     {

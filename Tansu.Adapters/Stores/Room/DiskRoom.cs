@@ -24,6 +24,7 @@ public sealed class DiskRoom
     private long _measuredAt;
     private long _totalBytes;
     private long _freeBytes;
+    private long _timesWithRoom;
 
     /// <summary>The length of the reserve; null if there is no such file yet.</summary>
     private long? _reserveBytes;
@@ -56,6 +57,12 @@ public sealed class DiskRoom
     /// <summary>The volume of a store in memory, which shares the heap with the state; otherwise null.</summary>
     internal MemoryVolume? InMemory => _volume as MemoryVolume;
 
+    /// <summary>Counts the rounds of records that found the disk not full, and the ends of shortages.</summary>
+    internal long TimesWithRoom => Interlocked.Read(ref _timesWithRoom);
+
+    /// <summary>Set when an object is refused, as a large one is before the disk is full.</summary>
+    internal bool HasRefusedObject { get; set; }
+
     /// <summary>The level at the last measurement.</summary>
     internal RoomLevel Level => _level;
 
@@ -65,8 +72,12 @@ public sealed class DiskRoom
     /// <summary>Whether a pass makes room now. Its objects may take the working room, and half the reserve.</summary>
     internal bool IsMakingRoom { get; set; }
 
-    /// <summary>Whether the caller may take the working room. The uploads of producers never may.</summary>
-    internal bool MayTakeWorkingRoom => IsMakingRoom && BackgroundTraffic.IsCurrent;
+    /// <summary>Whether the caller's object may take the working room.</summary>
+    /// <remarks>
+    /// The pass's commands queue behind uploads, so those that are under way must end. Later producers wait. Once
+    /// records are rejected, producers no longer wait, and nothing else would limit their uploads.
+    /// </remarks>
+    internal bool MayTakeWorkingRoom => IsMakingRoom && (BackgroundTraffic.IsCurrent || !_isRefusing);
 
     /// <summary>Called when room has become short. Must not block or throw.</summary>
     internal Action? OnShort { get; set; }
@@ -108,28 +119,18 @@ public sealed class DiskRoom
         }
     }
 
-    /// <summary>Returns the level by which to judge a round with this many bytes of records.</summary>
-    internal RoomLevel Admit(long recordBytes)
+    /// <summary>Returns the level by which to judge a round.</summary>
+    /// <param name="recordBytes">The bytes of its records.</param>
+    /// <param name="uploadedBytes">Those of them that are in data objects, and have taken their room already.</param>
+    internal RoomLevel Admit(long recordBytes, long uploadedBytes)
     {
-        lock (_gate)
+        var level = LevelFor(recordBytes, recordBytes - uploadedBytes);
+        if (recordBytes > 0 && _level < RoomLevel.Full)
         {
-            _freeBytes -= recordBytes;
-
-            // The first records always measure, since that makes the reserve.
-            if (_level == RoomLevel.Ample
-                && (recordBytes == 0 || _reserveBytes is not null)
-                && RoomPlan.Level(_totalBytes, _freeBytes, isReserveUsed: false) == RoomLevel.Ample
-                && _clock.GetElapsedTime(_measuredAt) < MostAge)
-            {
-                return RoomLevel.Ample;
-            }
+            Interlocked.Increment(ref _timesWithRoom);
         }
 
-        // Take the records that are under way while the broker makes room. Later ones wait.
-        var level = Measure(recordBytes);
-        return level == RoomLevel.Full && !_isRefusing && RoomPlan.Fits(_totalBytes, _freeBytes, recordBytes)
-            ? RoomLevel.Short
-            : level;
+        return level;
     }
 
     /// <summary>Refuses an object that would take the room which making room needs.</summary>
@@ -141,6 +142,7 @@ public sealed class DiskRoom
         Look();
         if (!mayTakeWorkingRoom && bytes > SmallObjectBytes && !RoomPlan.Fits(_totalBytes, _freeBytes, bytes))
         {
+            HasRefusedObject = true;
             throw Refusal;
         }
     }
@@ -188,6 +190,29 @@ public sealed class DiskRoom
         }
     }
 
+    private RoomLevel LevelFor(long recordBytes, long unwrittenBytes)
+    {
+        lock (_gate)
+        {
+            _freeBytes -= recordBytes;
+
+            // The first records always measure, since that makes the reserve.
+            if (_level == RoomLevel.Ample
+                && (recordBytes == 0 || _reserveBytes is not null)
+                && RoomPlan.Level(_totalBytes, _freeBytes, isReserveUsed: false) == RoomLevel.Ample
+                && _clock.GetElapsedTime(_measuredAt) < MostAge)
+            {
+                return RoomLevel.Ample;
+            }
+        }
+
+        // Take the records that are under way while the broker makes room. Later ones wait.
+        var level = Measure(recordBytes);
+        return level == RoomLevel.Full && !_isRefusing && RoomPlan.Fits(_totalBytes, _freeBytes, unwrittenBytes)
+            ? RoomLevel.Short
+            : level;
+    }
+
     private RoomLevel Measure(long recordBytes)
     {
         RoomLevel before, level;
@@ -210,6 +235,11 @@ public sealed class DiskRoom
             // A store in memory has no reserve, and exceeds its capacity instead.
             var isReserveUsed = _reserveBytes < wanted || _freeBytes < 0;
             _level = level = RoomPlan.Level(_totalBytes, _freeBytes, isReserveUsed);
+            if (level == RoomLevel.Ample && before > level)
+            {
+                Interlocked.Increment(ref _timesWithRoom);
+            }
+
             if (level < RoomLevel.Full && _isRefusing)
             {
                 _isRefusing = false;

@@ -278,6 +278,36 @@ let private bounded =
 
         scene.ExpectRoom 7L)
 
+let private refilled =
+    testCase "large requests that refill a store in memory do not wait for the next maintenance run" (fun () ->
+        use scratch = new Scratch()
+
+        let flags =
+            "--listener-url tcp://127.0.0.1:0 --storage-engine memory:// --memory-limit 256MiB --compaction-interval 1h"
+
+        use broker = RealBroker.Start(scratch.Path, List.ofArray (flags.Split ' '))
+
+        let creation =
+            "topic create junk --config retention.bytes=8000000 --config max.message.bytes=5000000"
+
+        let ran =
+            (CommandLine.Running.run broker.Bootstrap (List.ofArray (creation.Split ' '))).Result
+
+        Expect.equal ran.ExitCode 0 ran.Error
+
+        let config =
+            ProducerConfig(LingerMs = 0.0, MessageMaxBytes = 5_000_000, MessageTimeoutMs = 60_000)
+
+        use producer = Clients.producer (Clients.configure config broker.Bootstrap)
+        let large = Message<byte array, byte array>(Value = Array.zeroCreate 4_000_000)
+
+        for round in 1..40 do
+            let sent =
+                Tasks.Task.WhenAll(Array.init 10 (fun _ -> producer.ProduceAsync("junk", large)))
+
+            Tasks.Task.WaitAny sent |> ignore
+            Expect.isTrue sent.IsCompletedSuccessfully $"round {round}: {sent.Exception}\n{broker.Log}")
+
 let tests =
     testList "full disk" [
         fullDisk
@@ -285,4 +315,5 @@ let tests =
         afterOthers deletions.Head
         yield! List.map setHistory [ "cluster set-history 0 --execute"; "erase" ]
         bounded
+        refilled
     ]

@@ -569,7 +569,7 @@ let private reserving =
             use! store = FileStore.OpenAsync(root.Path, options, CancellationToken.None)
 
             let hasReserveAfter (recordBytes: int64) =
-                store.Room.Admit recordBytes |> ignore
+                store.Room.Admit(recordBytes, 0L) |> ignore
                 File.Exists(Path.Combine(root.Path, DiskVolume.ReserveFile))
 
             Expect.equal (List.map hasReserveAfter [ 0L; 100L ]) [ false; true ] "after a new topic, and a record"
