@@ -133,7 +133,8 @@ internal sealed class LeaderMoves(TimeProvider clock)
 
             if (_told.TryGetValue((topic.Id, partition), out var first))
             {
-                var precedesRetry = sequence > first;
+                // After another change the partition may be back, and its retry stored by the broker in between.
+                var precedesRetry = sequence > first && _leaders?.IsCurrent() == true;
                 _told[(topic.Id, partition)] = precedesRetry ? first : null;
                 return precedesRetry;
             }

@@ -16,6 +16,7 @@ let tests =
         Validating.tests
         LargeProduces.tests
         FirstBatches.tests
+        MovedLeaders.tests
         AppendTimes.tests
         Copies.tests
         Fetching.tests
