@@ -121,7 +121,7 @@ public sealed class DiskRoom
 
     /// <summary>Returns the level by which to judge a round.</summary>
     /// <param name="recordBytes">The bytes of its records.</param>
-    /// <param name="uploadedBytes">Those of them that are in data objects, and have taken their room already.</param>
+    /// <param name="uploadedBytes">The bytes in data objects, which have taken their room already.</param>
     internal RoomLevel Admit(long recordBytes, long uploadedBytes)
     {
         var level = LevelFor(recordBytes, recordBytes - uploadedBytes);
