@@ -18,7 +18,8 @@ internal sealed class UrgentCompaction(
     private readonly TroubleNotice _trouble = new(options.OnNotice ?? delegate { }, options.TimeProvider);
 
     /// <summary>The last attempt to make room, unless there has been ample room since.</summary>
-    private (long EndedAt, TimeSpan Took, long CatalogEntry, long ShardEntries)? _lastAttempt;
+    /// <remarks>It has no count of entries if producers wrote meanwhile, so that the log counts as changed.</remarks>
+    private (long EndedAt, TimeSpan Took, long CatalogEntry, long? ShardEntries)? _lastAttempt;
 
     /// <summary>Wake the job when the index has become large, or the room short.</summary>
     public Job Job => field ??= new Job("urgent compaction", _ => RunAsync());
@@ -95,7 +96,7 @@ internal sealed class UrgentCompaction(
         }
 
         _lastAttempt =
-            (clock.GetTimestamp(), clock.GetElapsedTime(begun), catalogEntry, isOutdated ? -1 : ShardEntries);
+            (clock.GetTimestamp(), clock.GetElapsedTime(begun), catalogEntry, isOutdated ? null : ShardEntries);
         return disk.Level == RoomLevel.Ample || (isOutdated && disk.MustWait);
 
         async Task TryAsync(Task work)

@@ -298,7 +298,7 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
     /// </summary>
     public void RefuseWithoutRoom(DiskRoom? disk)
     {
-        var level = disk?.Admit(RecordBytes(), UploadedBytes()) ?? RoomLevel.Ample;
+        var level = disk is null ? RoomLevel.Ample : Admit(disk);
         _fullDisk = level >= RoomLevel.Full ? (level == RoomLevel.Exhausted, disk!.Refusal) : null;
         foreach (var pending in commands)
         {
@@ -317,18 +317,16 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
         }
     }
 
-    private long UploadedBytes() =>
-        commands.Sum(static pending => pending.DataObject is null ? 0L : pending.Payload.Length);
-
-    private long RecordBytes()
+    private RoomLevel Admit(DiskRoom disk)
     {
-        long bytes = 0;
+        long recordBytes = 0, uploadedBytes = 0;
         foreach (var pending in commands)
         {
-            bytes += pending.Payload.Length;
+            recordBytes += pending.Payload.Length;
+            uploadedBytes += pending.DataObject is null ? 0 : pending.Payload.Length;
         }
 
-        return bytes;
+        return disk.Admit(recordBytes, uploadedBytes);
     }
 
     private static List<DataObject> Distinct(List<PendingCommand<TCommand, TReply>> commands)
