@@ -61,7 +61,8 @@ internal sealed class DataObjectUploader(
             }
             catch (StoreUnavailableException unavailable)
             {
-                if (room.IsOver(unavailable))
+                // A pass that frees space commits behind this upload, so waiting for it would block both.
+                if (room.IsOver(unavailable) || (unavailable.IsFull && options.Room.Disk is { IsMakingRoom: true }))
                 {
                     content.Refusal = unavailable;
                     return;

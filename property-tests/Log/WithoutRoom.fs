@@ -157,27 +157,32 @@ let tests =
                     Expect.equal offset 1L "when there is room"
                 })
 
-        testCaseTask "rejected producers leave the headroom to a pass that frees space" (fun () ->
+        testCaseTask "producers neither block a pass that frees space nor take its headroom" (fun () ->
             task {
                 let space, capacityBytes = MemorySpace(), 4_000_000L
 
                 use store =
                     new MemoryStore(space, StoreOptions(MemoryCapacityBytes = capacityBytes))
 
-                let! one = openOn store id (optionsFor TimeSpan.Zero 150 ignore) 0L
+                let patient =
+                    ReplicaOptions(
+                        RoomPatience = TimeSpan.FromHours 1.0,
+                        InlinePayloadBytes = 150,
+                        Room = StoreRoom(Disk = store.Room)
+                    )
 
-                while store.Room.Look() < RoomLevel.Full do
+                let! one = openOn store id patient 0L
+
+                while store.Room.Look() < RoomLevel.Short do
                     do! append one (partition 0) 10_000 :> Task
 
-                store.Room.NoteMade()
                 store.Room.IsMakingRoom <- true
 
                 // A pass can start a producer's upload, which must not inherit its rights.
                 BackgroundTraffic.IsCurrent <- true
 
-                for _ in 1..10 do
-                    do! isFull (append one (partition 0) 10_000) :> Task
-
+                let! isRejected = isFull (append one (partition 0) 75_000)
+                Expect.isTrue isRejected "records that need the headroom"
                 let freeBytes = capacityBytes - space.Usage.Bytes
                 Expect.isGreaterThan freeBytes (store.Room.WorkingBytes / 3L) "free bytes"
                 let segment = Buffers.ReadOnlySequence(Array.zeroCreate<byte>(int freeBytes))

@@ -72,12 +72,8 @@ public sealed class DiskRoom
     /// <summary>Whether a pass makes room now. Its objects may take the working room, and half the reserve.</summary>
     internal bool IsMakingRoom { get; set; }
 
-    /// <summary>Whether the caller's object may take the working room.</summary>
-    /// <remarks>
-    /// The pass's commands queue behind uploads, so those that are under way must end. Later producers wait. Once
-    /// records are rejected, producers no longer wait, and nothing else would limit their uploads.
-    /// </remarks>
-    internal bool MayTakeWorkingRoom => IsMakingRoom && (BackgroundTraffic.IsCurrent || !_isRefusing);
+    /// <summary>Whether the caller's object may take the working room. The uploads of producers never may.</summary>
+    internal bool MayTakeWorkingRoom => IsMakingRoom && BackgroundTraffic.IsCurrent;
 
     /// <summary>Called when room has become short. Must not block or throw.</summary>
     internal Action? OnShort { get; set; }
