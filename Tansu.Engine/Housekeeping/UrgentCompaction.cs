@@ -18,7 +18,7 @@ internal sealed class UrgentCompaction(
     private readonly TroubleNotice _trouble = new(options.OnNotice ?? delegate { }, options.TimeProvider);
 
     /// <summary>The last attempt to make room, unless there has been ample room since.</summary>
-    /// <remarks>It has no count of entries if producers wrote meanwhile, so that the log counts as changed.</remarks>
+    /// <remarks>The count of entries is null if producers wrote meanwhile, so the log counts as changed.</remarks>
     private (long EndedAt, TimeSpan Took, long CatalogEntry, long? ShardEntries)? _lastAttempt;
 
     /// <summary>Wake the job when the index has become large, or the room short.</summary>
