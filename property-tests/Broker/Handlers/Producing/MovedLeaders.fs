@@ -5,6 +5,7 @@ open System
 open Expecto
 open Tansu.Broker.Network
 open Tansu.Domain
+open Tansu.PropertyTests.Host
 
 let private topic: Topic = {
     Id = TopicId Guid.Empty
@@ -20,11 +21,6 @@ let private topic: Topic = {
 
 /// Begins a round at the given sequence, and returns whether a later batch is rejected.
 let private afterRejecting (sequence: int) (isCurrent: bool ref) =
-    let stopped = {
-        new TimeProvider() with
-            override _.GetTimestamp() = 0L
-    }
-
     let leaders = {
         new ISettledLeaders with
             member _.IsCurrent() = isCurrent.Value
@@ -32,7 +28,7 @@ let private afterRejecting (sequence: int) (isCurrent: bool ref) =
             member _.HintOf(_, _) = failtest "a rejection has no hint"
     }
 
-    let moves = LeaderMoves stopped
+    let moves = LeaderMoves(ManualTime())
     moves.Learn(1, leaders)
     Expect.isTrue (moves.Rejects(topic, 0, sequence, false)) "the first batch"
     fun later -> moves.Rejects(topic, 0, later, false)
