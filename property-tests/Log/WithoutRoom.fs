@@ -157,37 +157,41 @@ let tests =
                     Expect.equal offset 1L "when there is room"
                 })
 
-        testCaseTask "producers neither block a pass that frees space nor take its headroom" (fun () ->
-            task {
-                let space, capacityBytes = MemorySpace(), 4_000_000L
+        for level, records in [ RoomLevel.Short, 75_000; RoomLevel.Full, 10_000 ] do
+            testCaseTask $"producers neither block a pass nor take its headroom: {level}" (fun () ->
+                task {
+                    let space, capacityBytes = MemorySpace(), 4_000_000L
 
-                use store =
-                    new MemoryStore(space, StoreOptions(MemoryCapacityBytes = capacityBytes))
+                    use store =
+                        new MemoryStore(space, StoreOptions(MemoryCapacityBytes = capacityBytes))
 
-                let patient =
-                    ReplicaOptions(
-                        RoomPatience = TimeSpan.FromHours 1.0,
-                        InlinePayloadBytes = 150,
-                        Room = StoreRoom(Disk = store.Room)
-                    )
+                    let patient =
+                        ReplicaOptions(
+                            RoomPatience = TimeSpan.FromHours 1.0,
+                            InlinePayloadBytes = 150,
+                            Room = StoreRoom(Disk = store.Room)
+                        )
 
-                let! one = openOn store id patient 0L
+                    let! one = openOn store id patient 0L
 
-                while store.Room.Look() < RoomLevel.Short do
-                    do! append one (partition 0) 10_000 :> Task
+                    while store.Room.Look() < level do
+                        do! append one (partition 0) 10_000 :> Task
 
-                store.Room.IsMakingRoom <- true
+                    store.Room.NoteMade()
+                    store.Room.IsMakingRoom <- true
 
-                // A pass can start a producer's upload, which must not inherit its rights.
-                BackgroundTraffic.IsCurrent <- true
+                    // A pass can start a producer's upload, which must not inherit its rights.
+                    BackgroundTraffic.IsCurrent <- true
 
-                let! isRejected = isFull (append one (partition 0) 75_000)
-                Expect.isTrue isRejected "records that need the headroom"
-                let freeBytes = capacityBytes - space.Usage.Bytes
-                Expect.isGreaterThan freeBytes (store.Room.WorkingBytes / 3L) "free bytes"
-                let segment = Buffers.ReadOnlySequence(Array.zeroCreate<byte>(int freeBytes))
-                do! store.Blobs.PutAsync("data/segment", segment, CancellationToken.None)
-            })
+                    for _ in 1..10 do
+                        let! isRejected = isFull (append one (partition 0) records)
+                        Expect.isTrue isRejected "records that need the headroom"
+
+                    let freeBytes = capacityBytes - space.Usage.Bytes
+                    Expect.isGreaterThan freeBytes (store.Room.WorkingBytes / 3L) "free bytes"
+                    let segment = Buffers.ReadOnlySequence(Array.zeroCreate<byte>(int freeBytes))
+                    do! store.Blobs.PutAsync("data/segment", segment, CancellationToken.None)
+                })
 
         testCaseTask "records that are uploaded already need no more room" (fun () ->
             task {
