@@ -70,6 +70,12 @@ public sealed record StoreOptions
     /// </summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
+    /// <summary>Stores behind a network: the most attempts of a request (<see cref="StoreRetries"/>).</summary>
+    public int MaxAttempts { get; init; } = 5;
+
+    /// <summary>Counts the retries; null if nobody needs to know.</summary>
+    public RetryCounts? Retries { get; init; }
+
     /// <summary>S3 and Azure: whether a late request is sent a second time, as a broker's are.</summary>
     public bool Hedges { get; init; }
 

@@ -95,6 +95,9 @@ internal sealed class BrokerCore(
     /// <summary>The requests to the store and their times; null if they are not measured.</summary>
     public StoreMeasures? StoreMeasures { get; init; }
 
+    /// <summary>The retries of requests to all stores, including the standby and the lake.</summary>
+    public RetryCounts StoreRetries { get; init; } = new();
+
     /// <summary>Tells whether commits take so long that a producer's window can hold it up.</summary>
     public Func<bool> IsStoreSlow { get; init; } = static () => false;
 

@@ -42,6 +42,7 @@ internal sealed class OpenCluster(string url, IStore store, BrokerCore core, Tas
         var ofStores = BrokerWiring.StoreOf(options) with
         {
             OnNotice = text => log.Warning("{Notice:l}", text),
+            Retries = new RetryCounts(),
             TimeProvider = clock,
         };
         StorePlace PlaceOf(string url, string? dataUrl) =>
@@ -110,6 +111,7 @@ internal sealed class OpenCluster(string url, IStore store, BrokerCore core, Tas
                     StoreDescription = stores.Description,
                     IsStoreShared = store.Limits.IsShared,
                     StoreMeasures = measures,
+                    StoreRetries = ofStores.Retries,
                     Bucket = store.Requests is null ? null : store,
                     IsStoreSlow = () => store.Requests is not null || (store.Limits.IsReadingFree && !IsNear(measures)),
                     CommitRetries = retries,

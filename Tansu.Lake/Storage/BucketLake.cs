@@ -8,7 +8,6 @@ namespace Tansu.Lake.Storage;
 /// <summary>A lake in an S3 bucket or an Azure container, over the client of the S3 store.</summary>
 internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILakeFiles, IAsyncDisposable
 {
-    private const int MaxAttempts = 3;
     private const int KeysPerPage = 1000;
 
     private readonly S3Client _client = new(place, options, wrap: null);
@@ -25,12 +24,12 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
     };
 
     public async Task<byte[]?> ReadAsync(string path, CancellationToken cancellationToken) =>
-        (await RetryAsync(() => _client.GetAsync(KeyOf(path), long.MaxValue, cancellationToken), cancellationToken))?.Bytes;
+        (await _client.GetAsync(KeyOf(path), long.MaxValue, cancellationToken))?.Bytes;
 
     public async Task ReadAsync(string path, long position, Memory<byte> buffer, CancellationToken cancellationToken)
     {
-        if (!buffer.IsEmpty && buffer.Length > await RetryAsync(
-            () => _client.ReadAsync(KeyOf(path), position, buffer, cancellationToken), cancellationToken))
+        if (!buffer.IsEmpty
+            && buffer.Length > await _client.ReadAsync(KeyOf(path), position, buffer, cancellationToken))
         {
             throw new FileNotFoundException($"{Url}/{path} is missing, or shorter than its recorded size.");
         }
@@ -39,13 +38,13 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
     public async Task<bool> CreateAsync(string path, ReadOnlySequence<byte> content, CancellationToken cancellationToken)
     {
         var (key, bytes) = (KeyOf(path), content.ToArray());
-        var isCreated = !_ignoresConditions && await RetryAsync(TryCreateAsync, cancellationToken);
+        var isCreated = !_ignoresConditions && await TryCreateAsync();
         if (isCreated && !_keepsConditions)
         {
             // Some servers ignore the condition. The same bytes a second time show that, and harm nothing.
             var again = await _client.CreateAsync(key, bytes, cancellationToken);
             _ignoresConditions |= again.IsDone;
-            _keepsConditions |= !again.IsDone && again.Fault == S3Fault.ConditionFailed;
+            _keepsConditions |= again.IsTaken;
         }
 
         return _ignoresConditions
@@ -57,13 +56,16 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
         {
             var put = await _client.CreateAsync(key, bytes, cancellationToken);
             cancellationToken.ThrowIfCancellationRequested();
-            return put.IsDone
-                || (put.Fault == S3Fault.ConditionFailed ? false : throw S3Errors.Unavailable($"Writing {key}", place, put.Error!));
+
+            // After a 409, another writer is creating the file, and the caller reads the table again.
+            return put.IsDone || put.IsTaken || put.Fault == S3Fault.AskAgain
+                ? put.IsDone
+                : throw S3Errors.Unavailable($"Writing {key}", place, put.Error!);
         }
     }
 
     public Task PutAsync(string path, ReadOnlySequence<byte> content, CancellationToken cancellationToken) =>
-        RetryAsync(() => _client.PutAsync(KeyOf(path), content, cancellationToken), cancellationToken);
+        _client.PutAsync(KeyOf(path), content, cancellationToken);
 
     public Task DeleteAsync(string path, CancellationToken cancellationToken) =>
         _client.DeleteAsync([KeyOf(path)], cancellationToken);
@@ -82,22 +84,6 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
     }
 
     public ValueTask DisposeAsync() => _client.DisposeAsync();
-
-    /// <summary>Repeats a request, since one failure among the many of a commit would waste all its work.</summary>
-    private async Task<T> RetryAsync<T>(Func<Task<T>> request, CancellationToken cancellationToken)
-    {
-        for (var attempt = 1; ; attempt++)
-        {
-            try
-            {
-                return await request();
-            }
-            catch (StoreUnavailableException failure) when (attempt < MaxAttempts && !failure.IsDenial)
-            {
-                await _client.JitterAsync(attempt + 2, cancellationToken);
-            }
-        }
-    }
 
     // A path may come from metadata that somebody else has written, and HTTP resolves two dots.
     private string KeyOf(string path) => path.Split('/', '\\').Contains("..")

@@ -137,6 +137,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             WriteState(text, opened.Broker.Cluster.StateBudget);
             ProblemMetrics.Write(text, opened.Broker.Problems);
             ProblemMetrics.WriteFailures(text, opened.Broker.StoreMeasures, opened.Broker.Cluster.DataStore?.Measures);
+            ProblemMetrics.WriteRetries(text, opened.Broker.StoreRetries);
             UsageMetrics.Write(text, opened.Broker.Usage);
             UsageMetrics.WriteCreators(text, opened.Broker.Usage, opened.Broker.Cluster.StateBudget.IsLastingLarge);
             ContentMetrics.Write(text, opened.Broker.Cluster);
@@ -275,7 +276,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
                 text.Sample(measures.Of(kind).Bytes, ("operation", NameOf(kind)));
             }
 
-            text.Counter("tansu_store_errors_total", "Failed storage requests, by operation. Nearly all are retried.");
+            text.Counter("tansu_store_errors_total", "Storage requests that failed despite retries, by operation.");
             foreach (var kind in StoreMeasures.Kinds)
             {
                 text.Sample(measures.Of(kind).Errors, ("operation", NameOf(kind)));

@@ -23,6 +23,15 @@ internal static class ProblemMetrics
         }
     }
 
+    public static void WriteRetries(PrometheusText text, RetryCounts retries)
+    {
+        text.Counter("tansu_store_retries_total", "Requests to any store that were repeated at once, by cause.");
+        foreach (var (cause, name) in StoreFailure.CauseNames.Index())
+        {
+            text.Sample(retries.Of((FailureCause)cause), ("cause", name));
+        }
+    }
+
     public static void WriteFailures(PrometheusText text, StoreMeasures? logStore, StoreMeasures? dataStore)
     {
         text.Counter("tansu_store_failures_total", "Failed requests to the log store and the data store, by cause.");

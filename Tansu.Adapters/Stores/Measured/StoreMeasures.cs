@@ -73,7 +73,7 @@ public sealed class StoreMeasures(TimeProvider clock)
         try
         {
             var result = await Begin(request).ConfigureAwait(false);
-            if (result is AppendOutcome.Unknown && !IsHedgeConflict(log?.AppendError))
+            if (result is AppendOutcome.Unknown && !IsOwnConflict(log?.AppendError))
             {
                 Count(kind, log?.AppendError is { } error ? StoreFailure.Of(error) : new(FailureCause.Other), begun);
                 OnUnavailable(kind, begun);
@@ -138,8 +138,8 @@ public sealed class StoreMeasures(TimeProvider clock)
         _ => null,
     };
 
-    private static bool IsHedgeConflict(Exception? error) =>
-        error is not null && S3Errors.Find<ObjectServerException>(error) is { IsHedgeConflict: true };
+    private static bool IsOwnConflict(Exception? error) =>
+        error is not null && S3Errors.Find<ObjectServerException>(error) is { IsOwnConflict: true };
 
     private static TTask Begin<TTask>(Func<TTask> request)
     {

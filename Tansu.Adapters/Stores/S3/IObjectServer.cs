@@ -84,8 +84,10 @@ internal sealed class ObjectServerException(int status, S3Fault fault, string ad
     /// <summary>The server's id of the request, if any.</summary>
     public string? RequestId { get; init; }
 
-    /// <summary>Whether a hedged write got 412. The store is healthy, and a read shows whose object it has.</summary>
-    public bool IsHedgeConflict { get; init; }
+    /// <summary>
+    /// Whether a hedged or repeated write got 412. The store is healthy, and a read shows whose object it has.
+    /// </summary>
+    public bool IsOwnConflict { get; init; }
 }
 
 /// <summary>The location of a store's objects, from its URL and the environment.</summary>

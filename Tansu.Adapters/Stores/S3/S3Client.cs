@@ -18,15 +18,20 @@ internal sealed record S3Content(byte[] Bytes, long Length, string ETag, DateTim
 internal readonly record struct S3PutResult(Exception? Error, S3Fault Fault, string ETag)
 {
     public bool IsDone => Error is null;
+
+    /// <summary>Whether the key had an object, which another attempt of the same write may have created.</summary>
+    public bool IsTaken =>
+        Error is not null && (Fault == S3Fault.ConditionFailed || Error is ObjectServerException { IsOwnConflict: true });
 }
 
 /// <summary>
-/// Sends the store's requests to the server through <see cref="StoreTransport"/>, and hedges late ones. Errors become
-/// the exceptions of <see cref="IStore"/>.
+/// Sends the store's requests to the server through <see cref="StoreTransport"/>, hedges late ones and retries failed
+/// ones. Errors become the exceptions of <see cref="IStore"/>.
 /// </summary>
 internal sealed class S3Client : IAsyncDisposable
 {
-    private const int KeysPerDeletion = 1000;
+    /// <summary>S3 allows 1,000, but Cloudflare R2 is reported to fail deletions of over 700 keys.</summary>
+    private const int KeysPerDeletion = 250;
     private const int KeysPerPage = 1000;
 
     /// <summary>The number of objects that are deleted at a time where each takes a request.</summary>
@@ -44,6 +49,7 @@ internal sealed class S3Client : IAsyncDisposable
     private readonly StoreTransport _transport;
     private readonly S3Ranges _ranges;
     private readonly ReadGate _reads;
+    private readonly StoreRetries _retries;
     private readonly Hedger? _hedger;
     private readonly TaskCompletionSource _idle = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _requests = 1; // the client itself counts until it is disposed
@@ -64,7 +70,8 @@ internal sealed class S3Client : IAsyncDisposable
         _ranges = new S3Ranges(this);
         _reads = new ReadGate(MaxReads, options.RequestTimeout, options.TimeProvider);
         BacklogReads = new ReadGate(MaxBacklogReads, options.RequestTimeout, options.TimeProvider);
-        _hedger = options.Hedges ? new Hedger(options.TimeProvider, Requests) : null;
+        _retries = new StoreRetries(options, Random.Shared);
+        _hedger = options.Hedges ? new Hedger(options.TimeProvider, Requests, _retries) : null;
         _server = place.Connect(_http);
     }
 
@@ -218,12 +225,23 @@ internal sealed class S3Client : IAsyncDisposable
     {
         try
         {
-            return await RunAsync(new(key), token => _server.GetLengthAsync(key, token), cancellationToken)
-                .ConfigureAwait(false);
+            return await RunAsync(new(key), AskAsync, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception error) when (!IsCallers(error, cancellationToken))
         {
-            return S3Errors.IsNoKeyWithoutBody(error) ? -1 : throw S3Errors.Unavailable($"Looking for {key}", Settings, error);
+            throw S3Errors.Unavailable($"Looking for {key}", Settings, error);
+        }
+
+        async Task<long> AskAsync(CancellationToken token)
+        {
+            try
+            {
+                return await _server.GetLengthAsync(key, token).ConfigureAwait(false);
+            }
+            catch (Exception error) when (S3Errors.IsNoKeyWithoutBody(error))
+            {
+                return -1;
+            }
         }
     }
 
@@ -274,6 +292,19 @@ internal sealed class S3Client : IAsyncDisposable
             {
                 throw S3Errors.Unavailable($"Deleting {batch[0]}", Settings, error);
             }
+        }
+    }
+
+    /// <summary>Deletes an object without a retry, which could hit another writer's object under the same key.</summary>
+    public async Task DeleteOnceAsync(string key, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await SendAsync(new(key), token => DeleteOneAsync(key, token), cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception error) when (!IsCallers(error, cancellationToken))
+        {
+            throw S3Errors.Unavailable($"Deleting {key}", Settings, error);
         }
     }
 
@@ -412,17 +443,19 @@ internal sealed class S3Client : IAsyncDisposable
         }
 
         var hedger = mayHaveTwin && !Settings.LimitsWritesOfAnObject ? _hedger : null;
+        var request = new TransferRequest(key, content.Length, IsUpload: true, IsCommit: condition != default);
+        Task<string> AttemptAsync() => SendAsync(
+            request, own => hedger?.WriteAsync(content.Length, PutOnceAsync, own) ?? PutOnceAsync(own), token);
+
+        var write = new S3Write(condition, Settings.LimitsWritesOfAnObject);
         try
         {
-            var eTag = await SendAsync(
-                new(key, content.Length, IsUpload: true, IsCommit: condition != default),
-                deadline => hedger?.WriteAsync(content.Length, PutOnceAsync, deadline) ?? PutOnceAsync(deadline),
-                token).ConfigureAwait(false);
+            var eTag = await _retries.RunAsync(AttemptAsync, write.Judge, token).ConfigureAwait(false);
             return new S3PutResult(null, default, eTag);
         }
         catch (Exception error) when (error is not ObjectDisposedException || !_disposed)
         {
-            return new S3PutResult(error, S3Errors.Classify(error), string.Empty);
+            return write.ResultOf(error);
         }
     }
 
@@ -468,23 +501,17 @@ internal sealed class S3Client : IAsyncDisposable
     }
 
     /// <summary>
-    /// Sends a request whose outcome no longer matters after a cancellation. However it fails then, the caller gets an
-    /// <see cref="OperationCanceledException"/>.
+    /// Sends a request that is safe to repeat, and whose outcome no longer matters after a cancellation. However it
+    /// fails then, the caller gets an <see cref="OperationCanceledException"/>.
     /// </summary>
     private async Task<T> RunAsync<T>(
         TransferRequest request, Func<CancellationToken, Task<T>> send, CancellationToken cancellationToken)
     {
         try
         {
-            try
-            {
-                return await SendAsync(request, send, cancellationToken).ConfigureAwait(false);
-            }
-            catch (ConnectionDroppedException)
-            {
-                // Only writes leave the retry to their callers, which must know that the outcome is unknown.
-                return await SendAsync(request, send, cancellationToken).ConfigureAwait(false);
-            }
+            return await _retries
+                .RunAsync(() => SendAsync(request, send, cancellationToken), S3Errors.Judge, cancellationToken)
+                .ConfigureAwait(false);
         }
         catch (Exception error) when (cancellationToken.IsCancellationRequested && error is not OperationCanceledException)
         {

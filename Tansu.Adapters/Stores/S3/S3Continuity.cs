@@ -127,13 +127,13 @@ internal sealed class S3Continuity(S3Client client, S3Keys keys, S3Entries entri
                 && await HasAsync(sent, deadline.Token).ConfigureAwait(false)
                 && !await entries.ExistsAsync(sent.Number + 1, deadline.Token).ConfigureAwait(false))
             {
-                await client.DeleteAsync([keys.Entry(sent.Number)], deadline.Token).ConfigureAwait(false);
+                await client.DeleteOnceAsync(keys.Entry(sent.Number), deadline.Token).ConfigureAwait(false);
                 client.Notice($"Deleted the unacknowledged entry {sent.Number} of log {logName} after a rollback.");
             }
 
             if (snapshot > 0 && !hints.Known!.Hint.Snapshots.Contains(snapshot))
             {
-                await client.DeleteAsync([keys.Snapshot(snapshot)], deadline.Token).ConfigureAwait(false);
+                await client.DeleteOnceAsync(keys.Snapshot(snapshot), deadline.Token).ConfigureAwait(false);
             }
         }
         catch (Exception failure)

@@ -18,7 +18,6 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     /// <summary>Records that end within this many bytes of an entry are read together with its frame.</summary>
     private const int MaxStartBytes = 512 * 1024;
 
-    private const int MaxLooksBeyondEnd = 5;
     private const int MaxListed = 1000;
 
     /// <summary>Reads of this many entries are polls, which never wait for another log's backlog.</summary>
@@ -151,7 +150,7 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
                 $"Reading {keys.Entry(number)}", 0, () => ReadHeadAsync(number, cancellationToken), cancellationToken)
             : ReadHeadAsync(number, cancellationToken);
 
-        await SettleAsync(first, reads, cancellationToken).ConfigureAwait(false);
+        await ((Task)Task.WhenAll(reads)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var heads = new List<EntryHead>(count);
         try
         {
@@ -248,32 +247,6 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     }
 
     private static bool IsFound(Task<EntryHead?> read) => read is { IsCompletedSuccessfully: true, Result: not null };
-
-    private static bool IsFailed(Task<EntryHead?> read) => read.Exception?.InnerException is StoreUnavailableException;
-
-    /// <summary>Waits for all reads, and repeats failed ones beyond the end of the log.</summary>
-    /// <remarks>
-    /// Near the end most reads find nothing, which proves the end only if none of them failed. Repeating the failed
-    /// ones at once saves reading everything again later.
-    /// </remarks>
-    private async Task SettleAsync(long first, Task<EntryHead?>[] reads, CancellationToken cancellationToken)
-    {
-        for (var attempt = 0; ; attempt++)
-        {
-            await ((Task)Task.WhenAll(reads)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            var end = Array.FindIndex(reads, static read => read is { IsCompletedSuccessfully: true, Result: null });
-            if (end < 0 || attempt == MaxLooksBeyondEnd || !reads.Skip(end).Any(IsFailed))
-            {
-                return;
-            }
-
-            await client.JitterAsync(attempt, cancellationToken).ConfigureAwait(false);
-            for (var i = end; i < reads.Length; i++)
-            {
-                reads[i] = IsFailed(reads[i]) ? ReadHeadAsync(first + i, cancellationToken) : reads[i];
-            }
-        }
-    }
 
     private static void CheckRange(in S3Frame frame, int position, int length)
     {

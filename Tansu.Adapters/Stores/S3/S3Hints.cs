@@ -16,7 +16,6 @@ internal sealed record S3HintVersion(S3Hint Hint, string? ETag, DateTimeOffset M
 internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Protection protection)
 {
     private const int MaxAttempts = 10;
-    private const int MaxReads = 5;
     private const int MaxBytes = 4096;
 
     private volatile S3HintVersion? _known;
@@ -179,24 +178,8 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
         return version.ETag is null ? next : next with { AnnouncedMs = version.AnnouncedAt.ToUnixTimeMilliseconds() };
     }
 
-    /// <summary>
-    /// Reads the hint, and retries a few times after a 5xx: Ceph answers a GET with 500 while the object is being
-    /// replaced.
-    /// </summary>
-    private async Task<S3Content?> GetAsync(CancellationToken cancellationToken)
-    {
-        for (var attempt = 1; ; attempt++)
-        {
-            try
-            {
-                return await client.GetAsync(keys.Hint, MaxBytes, cancellationToken).ConfigureAwait(false);
-            }
-            catch (StoreUnavailableException failure) when (attempt < MaxReads && S3Errors.IsServersFault(failure))
-            {
-                await client.JitterAsync(attempt, cancellationToken).ConfigureAwait(false);
-            }
-        }
-    }
+    private Task<S3Content?> GetAsync(CancellationToken cancellationToken) =>
+        client.GetAsync(keys.Hint, MaxBytes, cancellationToken);
 
     private async Task<S3HintVersion> RebuildAsync(string? eTag, string finding, CancellationToken cancellationToken)
     {

@@ -69,7 +69,7 @@ internal sealed class S3Snapshots(S3Client client, S3Keys keys, S3Hints hints, S
     private async Task WriteAsync(string key, byte[] bytes, CancellationToken cancellationToken)
     {
         var put = await client.CreateAsync(key, bytes, cancellationToken).ConfigureAwait(false);
-        if (put.Fault is S3Fault.ConditionFailed or S3Fault.AskAgain)
+        if (put.IsTaken || put.Fault == S3Fault.AskAgain)
         {
             var existing = await client.GetAsync(key, 1, cancellationToken).ConfigureAwait(false);
             await continuity.VerifyNowAsync(cancellationToken).ConfigureAwait(false);

@@ -123,7 +123,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
         var store = new S3Store(client, options);
         try
         {
-            store._cluster = await store.ReadFirstAsync(mayRetry: true, cancellationToken).ConfigureAwait(false);
+            store._cluster = await store.ReadFirstAsync(cancellationToken).ConfigureAwait(false);
             if (place.IgnoredLocation is { } ignored)
             {
                 // A data store, or a standby that is being rebuilt, can have objects but no cluster object.
@@ -393,7 +393,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     /// <summary>
     /// Reads the cluster object with the store's first request, which shows whether the bucket can be used.
     /// </summary>
-    private async Task<byte[]?> ReadFirstAsync(bool mayRetry, CancellationToken cancellationToken)
+    private async Task<byte[]?> ReadFirstAsync(CancellationToken cancellationToken)
     {
         try
         {
@@ -402,15 +402,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
         }
         catch (Exception error) when (error is not StoreRefusedException && !cancellationToken.IsCancellationRequested)
         {
-            if (S3Errors.Classify(error) == S3Fault.NoKey)
-            {
-                return null;
-            }
-
-            // A 404 without an error code means a wrong endpoint, unless a timeout has just discarded its body.
-            return mayRetry && S3Errors.IsNoKeyWithoutBody(error)
-                ? await ReadFirstAsync(mayRetry: false, cancellationToken).ConfigureAwait(false)
-                : throw S3Errors.AtOpen(_client.Settings, error);
+            return S3Errors.Classify(error) == S3Fault.NoKey ? null : throw S3Errors.AtOpen(_client.Settings, error);
         }
     }
 

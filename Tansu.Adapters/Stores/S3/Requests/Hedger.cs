@@ -8,7 +8,8 @@ namespace Tansu.Adapters.Stores;
 /// </summary>
 /// <param name="clock">The clock.</param>
 /// <param name="requests">Counts the twins.</param>
-internal sealed class Hedger(TimeProvider clock, S3Requests requests)
+/// <param name="retries">Tells an overloaded store from one with an isolated error.</param>
+internal sealed class Hedger(TimeProvider clock, S3Requests requests, StoreRetries retries)
 {
     /// <summary>Requests are compared with those of their size: below 512 KiB, below 2 MiB, and so on.</summary>
     private const int Sizes = 5;
@@ -90,7 +91,7 @@ internal sealed class Hedger(TimeProvider clock, S3Requests requests)
                 "the store confirmed neither the original request nor the hedged request.",
                 new TimeoutException())
             {
-                IsHedgeConflict = FaultOf(taken) == S3Fault.ConditionFailed,
+                IsOwnConflict = FaultOf(taken) == S3Fault.ConditionFailed,
             };
     }
 
@@ -152,7 +153,8 @@ internal sealed class Hedger(TimeProvider clock, S3Requests requests)
         {
             budget.Note(clock.GetElapsedTime(begun));
         }
-        else if (request.Exception?.InnerException is { } error
+        else if (retries.IsStrained
+            && request.Exception?.InnerException is { } error
             && (S3Errors.Classify(error) == S3Fault.TooMany || S3Errors.IsServersFault(error)))
         {
             // An overloaded store gets no twins until it has answered many requests again.

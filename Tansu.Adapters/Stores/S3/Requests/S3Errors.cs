@@ -1,6 +1,7 @@
 using System.Net;
 using System.Security.Authentication;
 using Amazon.Runtime;
+using Amazon.S3;
 
 namespace Tansu.Adapters.Stores;
 
@@ -89,6 +90,27 @@ internal static class S3Errors
             ? S3Fault.NotSent
             : S3Fault.Unsure;
     }
+
+    /// <summary>Decides whether a request that is safe to repeat is worth a retry.</summary>
+    public static RetryVerdict Judge(Exception error) => error switch
+    {
+        ConnectionDroppedException => RetryVerdict.Dropped,
+        ObjectServerException { IsOwnConflict: true } => RetryVerdict.Response,
+        StoreException or ObjectDisposedException => RetryVerdict.Final,
+
+        // A deletion of many objects succeeds as a request, and reports an error for each key that it has left.
+        DeleteObjectsException some => some.Response.DeleteErrors.TrueForAll(
+            static one => one.Code is "InternalError" or "SlowDown" or "ServiceUnavailable")
+            ? RetryVerdict.Transient
+            : RetryVerdict.Final,
+        _ when StoreFailure.Of(error) is { Cause: FailureCause.Timeout, Status: null } => RetryVerdict.Final,
+        _ => Classify(error) switch
+        {
+            S3Fault.Unsure or S3Fault.TooMany or S3Fault.NotSent => RetryVerdict.Transient,
+            S3Fault.Denied or S3Fault.NotImplemented => RetryVerdict.Final,
+            _ => RetryVerdict.Response,
+        },
+    };
 
     /// <summary>
     /// Whether a request for an object's length found no object. Responses to such requests have no body, and so no

@@ -18,7 +18,14 @@ let private ms (count: int) = TimeSpan.FromMilliseconds(float count)
 type private Requests(isWrite: bool) =
     let time, sent = ManualTime(), ConcurrentQueue<TaskCompletionSource<Stream>>()
     let counts = S3Requests()
-    let hedger = Hedger(time, counts)
+    let retries = StoreRetries(StoreOptions(), Random 1)
+    let hedger = Hedger(time, counts, retries)
+
+    /// Spends a part of the retry budget, as failures in quick succession do.
+    member _.Strain() : Task =
+        retries
+            .RunAsync<int>((fun () -> raise (IOException())), (fun _ -> RetryVerdict.Transient), none)
+            .ContinueWith(fun (failed: Task) -> Expect.isTrue failed.IsFaulted "all attempts fail")
 
     member _.Twins = counts.Twins
     member _.First = Seq.head sent
@@ -121,6 +128,7 @@ let tests =
             task {
                 let requests = Requests false
                 do! requests.Answer(16, 50)
+                do! requests.Strain()
                 let refused = requests.Begin 1
                 fail requests.First S3Fault.TooMany
                 do! eventually "refused" (fun () -> refused.IsFaulted)
@@ -173,11 +181,25 @@ let tests =
             task {
                 let requests = Requests true
                 do! requests.Answer(16, 50)
+                do! requests.Strain()
                 let refused = requests.Begin 1
                 fail requests.First S3Fault.TooMany
                 do! eventually "refused" (fun () -> refused.IsFaulted)
                 do! requests.Answer(7, 5000)
                 Expect.equal requests.Twins 0L "twins"
+            })
+
+        testCaseTask "an isolated error does not stop hedging" (fun () ->
+            task {
+                let requests = Requests true
+                do! requests.Answer(16, 50)
+                let refused = requests.Begin 1
+                fail requests.First S3Fault.TooMany
+                do! eventually "refused" (fun () -> refused.IsFaulted)
+                let request = requests.Begin 70
+                do! eventually "the twin is sent" (fun () -> requests.Twins = 1L)
+                requests.First.SetResult Stream.Null
+                do! (request :> Task)
             })
 
         testCase "twins add a twentieth at most, and the patience follows the store"
