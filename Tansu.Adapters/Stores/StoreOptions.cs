@@ -89,4 +89,9 @@ public sealed record StoreOptions
     /// Values below a minute are for tests only.
     /// </remarks>
     public TimeSpan S3TrimGrace { get; init; } = TimeSpan.FromHours(1);
+
+    /// <summary>
+    /// S3 and Azure: the time after which a trim returns, and continues in the background; no limit by default.
+    /// </summary>
+    public TimeSpan S3TrimWait { get; init; } = Timeout.InfiniteTimeSpan;
 }

@@ -26,6 +26,7 @@ internal static class BrokerWiring
     public static StoreOptions StoreOf(BrokerOptions options) => new()
     {
         S3TrimGrace = TrimGraceOf(options) is var grace && grace > LeastTrimGrace ? grace : LeastTrimGrace,
+        S3TrimWait = TimeSpan.FromSeconds(1),
         Hedges = true,
     };
 

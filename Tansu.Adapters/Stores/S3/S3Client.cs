@@ -43,6 +43,10 @@ internal sealed class S3Client : IAsyncDisposable
     /// <summary>The number of connections that all logs together may take while they catch up.</summary>
     private const int MaxBacklogReads = 24;
 
+    /// <summary>The time that a listing gets after a timeout, if the server responds to other requests.</summary>
+    private static readonly TimeSpan SlowListingTime = TimeSpan.FromMinutes(3);
+    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
+
     private readonly IObjectServer _server;
     private readonly S3Http _http;
     private readonly StoreOptions _options;
@@ -489,15 +493,32 @@ internal sealed class S3Client : IAsyncDisposable
     {
         try
         {
-            return await RunAsync(
-                new(prefix),
-                token => _server.ListAsync(prefix, startAfter, pageKeys, continuation, token),
-                cancellationToken).ConfigureAwait(false);
+            var listing = ListAsync(TimeSpan.Zero);
+            await listing.Settled();
+
+            // A healthy bucket with versioning may take minutes to pass its delete markers.
+            var isSlow = listing.IsCanceled && await IsRespondingAsync(cancellationToken).ConfigureAwait(false);
+            return await (isSlow ? ListAsync(SlowListingTime) : listing).ConfigureAwait(false);
         }
         catch (Exception error) when (!IsCallers(error, cancellationToken))
         {
             throw S3Errors.Unavailable($"Listing {prefix}", Settings, error);
         }
+
+        Task<ObjectPage> ListAsync(TimeSpan serverTime) => RunAsync(
+            new(prefix) { ServerTime = serverTime },
+            token => _server.ListAsync(prefix, startAfter, pageKeys, continuation, token),
+            cancellationToken);
+    }
+
+    /// <summary>Whether the server responds promptly to a cheap request.</summary>
+    private async Task<bool> IsRespondingAsync(CancellationToken cancellationToken)
+    {
+        using var late = new CancellationTokenSource(ProbeTimeout, _options.TimeProvider);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, cancellationToken);
+        var probing = LengthAsync(Settings.Prefix + "cluster", either.Token);
+        await probing.Settled();
+        return probing.IsCompletedSuccessfully;
     }
 
     /// <summary>

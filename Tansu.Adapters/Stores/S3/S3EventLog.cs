@@ -30,7 +30,7 @@ internal sealed class S3EventLog : IEventLog
     /// <summary>A scratch log gets no twins: checks count its outcomes, and delete it without a grace period.</summary>
     private bool _isScratch;
 
-    public S3EventLog(S3Client client, string name, StoreOptions options)
+    public S3EventLog(S3Client client, string name)
     {
         _client = client;
         Name = name;
@@ -40,7 +40,7 @@ internal sealed class S3EventLog : IEventLog
         _entries = new S3Entries(client, _keys, name);
         _continuity = new S3Continuity(client, _keys, _entries, _hints, name);
         _snapshots = new S3Snapshots(client, _keys, _hints, _continuity, name);
-        _trimmer = new S3Trimmer(client, _keys, _hints, _continuity, options.S3TrimGrace);
+        _trimmer = new S3Trimmer(client, _keys, _hints, _continuity, _disposal.Token);
         _readAhead = new S3ReadAhead(_entries);
     }
 

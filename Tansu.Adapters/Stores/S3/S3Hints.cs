@@ -150,10 +150,14 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
     }
 
     /// <summary>Lists the numbers of all snapshots, newest first.</summary>
-    public async Task<List<long>> ListSnapshotsAsync(CancellationToken cancellationToken)
+    public Task<List<long>> ListSnapshotsAsync(CancellationToken cancellationToken) =>
+        ListSnapshotsAsync(startAfter: null, cancellationToken);
+
+    /// <summary>Lists the numbers of the snapshots after a key, newest first.</summary>
+    public async Task<List<long>> ListSnapshotsAsync(string? startAfter, CancellationToken token)
     {
         var numbers = new List<long>();
-        await foreach (var found in client.ListAsync(keys.Snapshots, null, 1000, cancellationToken).ConfigureAwait(false))
+        await foreach (var found in client.ListAsync(keys.Snapshots, startAfter, 1000, token).ConfigureAwait(false))
         {
             if (S3Keys.NumberOf(found.Key) is > 0 and var number)
             {

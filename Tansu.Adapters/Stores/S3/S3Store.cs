@@ -24,7 +24,6 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     private const string Stale = "stale";
 
     private readonly S3Client _client;
-    private readonly StoreOptions _options;
     private readonly Lock _gate = new();
     private readonly Dictionary<string, S3EventLog> _logs = new(StringComparer.Ordinal);
     private readonly string _clusterKey;
@@ -36,10 +35,9 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     private volatile bool _hasLimitedWrites;
     private bool _disposed;
 
-    private S3Store(S3Client client, StoreOptions options)
+    private S3Store(S3Client client)
     {
         _client = client;
-        _options = options;
         _clusterKey = client.Settings.Prefix + "cluster";
         Blobs = new S3Blobs(client, "blobs/");
         Marks = new S3Blobs(client, "");
@@ -120,7 +118,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
         CancellationToken cancellationToken)
     {
         var client = new S3Client(place, options, wrap);
-        var store = new S3Store(client, options);
+        var store = new S3Store(client);
         try
         {
             store._cluster = await store.ReadFirstAsync(cancellationToken).ConfigureAwait(false);
@@ -382,7 +380,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
             ObjectDisposedException.ThrowIf(_disposed, this);
             if (!_logs.TryGetValue(name, out var log) || log.IsDisposed)
             {
-                log = new S3EventLog(_client, name, _options);
+                log = new S3EventLog(_client, name);
                 _logs[name] = log;
             }
 

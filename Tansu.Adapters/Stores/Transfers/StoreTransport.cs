@@ -9,7 +9,11 @@ namespace Tansu.Adapters.Stores;
 /// <param name="IsUpload">Whether the request writes an object.</param>
 /// <param name="IsCommit">Whether the write is conditional, as that of a log entry is.</param>
 internal readonly record struct TransferRequest(
-    string Key, long Bytes = 0, bool IsUpload = false, bool IsCommit = false);
+    string Key, long Bytes = 0, bool IsUpload = false, bool IsCommit = false)
+{
+    /// <summary>The time for which the server may work on the request, beyond the usual timeout.</summary>
+    public TimeSpan ServerTime { get; init; }
+}
 
 /// <summary>A request was cancelled because its connection seemed dead. The request may have taken effect.</summary>
 internal sealed class ConnectionDroppedException(Exception cause)
@@ -65,7 +69,8 @@ internal sealed class StoreTransport(TimeSpan timeout, TimeProvider clock)
             await slot.Admitted.WaitAsync(token).ConfigureAwait(false);
         }
 
-        using var transfer = new Transfer(slot, timeout, direction.Drops.For(request.Key), clock);
+        var dropTimeout = request.ServerTime > TimeSpan.Zero ? TimeSpan.MaxValue : direction.Drops.For(request.Key);
+        using var transfer = new Transfer(slot, timeout + request.ServerTime, dropTimeout, clock);
         using var link = token.UnsafeRegister(static own => ((Transfer)own!).Cancel(), transfer);
         Transfer.Current = transfer;
         try
@@ -89,7 +94,7 @@ internal sealed class StoreTransport(TimeSpan timeout, TimeProvider clock)
             if (!transfer.Token.IsCancellationRequested)
             {
                 Volatile.Write(ref _respondedAt, clock.GetTimestamp());
-                direction.Drops.OnResponse(transfer.ServerTime);
+                direction.Drops.OnResponse(transfer.ServerTime - request.ServerTime);
             }
         }
     }
