@@ -116,15 +116,12 @@ let private survivesDrop (relay: Relay) (store: IStore) =
             (put store $"a{number}" [| 1uy |]).WaitAsync patience
 
         // The pool may still be opening a connection for each of those writes, and such a connection escapes a drop.
-        let dropAndWrite () =
-            task {
-                for number in 0..8 do
-                    relay.DropConnections()
-                    do! write number
-            }
+        for number in 0..1 do
+            relay.DropConnections()
+            do! write number
 
-        do! failsWith<StoreUnavailableException> "the write on a dead connection" (fun () -> dropAndWrite ())
-        do! write 9
+        let! names = namesOf store.Blobs "a"
+        Expect.equal names [ "a0"; "a1" ] "objects"
     }
 
 /// The pool may hand out a connection before it notices the shutdown.
@@ -214,7 +211,7 @@ let tests =
         yield! windows
         slowServer
         backpressure
-        relayed "a dropped pool of S3 costs one failed write" patient (fun _ -> survivesDrop)
+        relayed "a dropped pool of S3 fails no write" patient (fun _ -> survivesDrop)
         retiredConnection
         Tier.ci droppedPostgres
         Tier.all progressing

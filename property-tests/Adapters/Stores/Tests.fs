@@ -63,6 +63,7 @@ let tests =
         LibpqVariables.tests
         CloudVariables.tests
         DeadAddresses.tests
+        Retries.tests
         FrozenClocks.tests
         FrozenBrokers.tests
         SlowLinks.tests
@@ -80,6 +81,7 @@ let tests =
             S3Cancelling.tests
             Tier.ci S3Unwell.tests
             Tier.ci S3Trims.tests
+            S3SlowTrims.tests
             S3MissedRestores.tests
             Tier.ci S3Regions.tests
             S3ETags.tests

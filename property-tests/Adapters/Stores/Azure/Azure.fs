@@ -135,13 +135,16 @@ let private answerOf (status: int) (code: string) (body: string) =
 
     response
 
-let private atPlace variables wrap =
+let private atPlaceWith (options: StoreOptions) variables wrap =
     S3Store.OpenAsync(
         AzureServer.settings "mine/data/x" (Map.ofList variables),
-        StoreOptions.Default,
+        options,
         Func<HttpMessageHandler, HttpMessageHandler> wrap,
         CancellationToken.None
     )
+
+let private atPlace variables wrap =
+    atPlaceWith StoreOptions.Default variables wrap
 
 let private says (status: int) code parts =
     testCaseTask $"{status} {code} says what to do" (fun () ->
@@ -210,7 +213,10 @@ let private refusals = [
             use server = new LoopbackHttp.LoopbackHttp(answer)
 
             use! store =
-                atPlace [ secret; "AZURE_STORAGE_ENDPOINT", $"http://127.0.0.1:{server.Port}" ] id
+                atPlaceWith
+                    (StoreOptions(MaxAttempts = 1))
+                    [ secret; "AZURE_STORAGE_ENDPOINT", $"http://127.0.0.1:{server.Port}" ]
+                    id
 
             let! log = store.OpenLogAsync("shard-0", none)
             do! appendNext log 1L
@@ -218,6 +224,24 @@ let private refusals = [
             Expect.equal outcome AppendOutcome.Unknown "entry 2"
             Expect.equal (List.ofSeq written) [ "/00000000000000000001"; "/00000000000000000002" ] "what was sent"
         })
+    for status, code in [ 500, "InternalError"; 500, "OperationTimedOut"; 503, "ServerBusy" ] do
+        testCaseTask $"one {status} {code} reaches no caller" (fun () ->
+            task {
+                let count = ref 0
+
+                let answer _ =
+                    let isFirst = Interlocked.Increment &count.contents = 1
+
+                    Task.FromResult(
+                        if isFirst then
+                            answerOf status code ""
+                        else
+                            answerOf 404 "BlobNotFound" ""
+                    )
+
+                use! _store = atPlace [ secret ] (answering answer)
+                Expect.equal count.Value 2 "requests"
+            })
     testCaseTask "a 404 that is not the store's own may pass" (fun () ->
         task {
             let answer _ = Task.FromResult(answerOf 404 "" "")

@@ -18,7 +18,8 @@ let private isEntryPut (request: HttpRequestMessage) =
     request.Method = HttpMethod.Put
     && request.RequestUri.AbsolutePath.Contains "/entries/"
 
-/// Runs a test on a log with entry 1. The next `times` requests that `chosen` selects get `fault`.
+/// Runs a test on a log with entry 1. The next `times` requests that `chosen` selects get `fault`. The store makes no
+/// retries, so the test sees the meaning of a single response.
 let private withFault name (times: int) chosen (fault: Decide) (body: S3Store -> IEventLog -> Task<unit>) =
     testCaseTask name (fun () ->
         task {
@@ -31,7 +32,11 @@ let private withFault name (times: int) chosen (fault: Decide) (body: S3Store ->
                     else
                         send ()
 
-            use! store = openWith { at (freshPlace ()) with wrap = intercept decide }
+            let options = StoreOptions(MaxAttempts = 1)
+
+            use! store =
+                openWith { at (freshPlace ()) with options = options; wrap = intercept decide }
+
             let! log = store.OpenLogAsync("shard-0", none)
             do! appendNext log 1L
             left <- times

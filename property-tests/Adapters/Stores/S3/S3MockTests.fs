@@ -7,8 +7,9 @@ open Tansu.Adapters.Stores
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Stores.S3Mock
 
+/// Opens a store without retries, so that any repeated request comes from the HTTP client.
 let private openAt (mock: S3Mock) region =
-    S3Server.openFrom (mock.Endpoint region) (S3Server.at "test/x")
+    S3Server.openFrom (mock.Endpoint region) { S3Server.at "test/x" with options = StoreOptions(MaxAttempts = 1) }
 
 /// Runs a test on one log opened in two regions, each an hour behind the other.
 let private atTwoRegions name body =

@@ -23,6 +23,10 @@ let private place = "test/x"
 let private openAt (mock: S3Mock) =
     S3Server.openFrom (mock.Endpoint 0) (S3Server.at place)
 
+/// Opens a store that passes each failure on, as one does whose retry budget is used up.
+let private openWithoutRetries (mock: S3Mock) =
+    S3Server.openFrom (mock.Endpoint 0) { S3Server.at place with options = StoreOptions(MaxAttempts = 1) }
+
 /// Patience of 60 s, far more than a start takes here.
 let private patient =
     StorePatience(TimeSpan.FromSeconds 60.0, null, TimeProvider.System)
@@ -58,9 +62,9 @@ let private answers =
                 task {
                     use mock = new S3Mock(ordinary)
                     mock.Rule <- refuseFirst 2 (fun _ -> true) (Refuse(status, code))
-                    do! failsWith<StoreUnavailableException> "without patience" (fun () -> openAt mock)
+                    do! failsWith<StoreUnavailableException> "without patience" (fun () -> openWithoutRetries mock)
 
-                    use! store = patient.RunAsync((fun () -> openAt mock), none)
+                    use! store = patient.RunAsync((fun () -> openWithoutRetries mock), none)
 
                     let! log = store.OpenLogAsync("shard-0", none)
                     do! appendNext log 1L
@@ -138,7 +142,7 @@ let private catchingUp =
                 use! writer = openAt mock
                 let! written = writer.OpenLogAsync("shard-0", none)
                 do! appendRange written 1L 20L
-                use! reader = openAt mock
+                use! reader = openWithoutRetries mock
                 let! log = reader.OpenLogAsync("shard-0", none)
                 mock.Forget()
                 mock.Rule <- refuseFirst 1 (isEntry 5) (Refuse(503, "SlowDown"))
@@ -181,7 +185,7 @@ let private catchingUp =
                 use! writer = openAt mock
                 let! written = writer.OpenLogAsync("shard-0", none)
                 do! appendRange written 1L 16L
-                use! reader = openAt mock
+                use! reader = openWithoutRetries mock
                 let! log = reader.OpenLogAsync("shard-0", none)
                 mock.Forget()
                 mock.Rule <- refuseFirst 1 (isEntry 1) (Refuse(503, "SlowDown"))
@@ -196,7 +200,7 @@ let private catchingUp =
                 use! writer = openAt mock
                 let! written = writer.OpenLogAsync("shard-0", none)
                 do! appendRange written 1L 3L
-                use! reader = openAt mock
+                use! reader = openWithoutRetries mock
                 let! log = reader.OpenLogAsync("shard-0", none)
                 mock.Forget()
                 mock.Rule <- refuseFirst 1 (isEntry 9) (Refuse(503, "SlowDown"))
