@@ -367,6 +367,27 @@ module CompactionPlan =
 
         jobs.ToArray()
 
+    /// The state without the chunks that begin before each partition's given offset, for plans alone.
+    let withoutReserved (ends: IReadOnlyDictionary<TopicPartition, int64>) (state: ShardState) =
+        let mutable partitions = state.Partitions
+
+        for KeyValue(key, endOffset) in ends do
+            match partitions.TryGetValue key with
+            | true, partition ->
+                let reserved =
+                    partition.Chunks
+                    |> Seq.takeWhile (fun chunk -> chunk.BaseOffset < endOffset)
+                    |> Seq.length
+
+                let rest = { partition with Chunks = partition.Chunks.RemoveRange(0, reserved) }
+                partitions <- partitions.SetItem(key, rest)
+            | _ -> ()
+
+        if ends.Count = 0 then
+            state
+        else
+            { state with Partitions = partitions }
+
     /// Whether `freshJobs` would find work. Makes no plan, and stops at the first fresh chunk.
     let hasFreshJobs (limits: CompactionLimits) (state: ShardState) =
         state.Partitions

@@ -2,31 +2,34 @@ namespace Tansu.Domain
 
 open System
 
-/// The steps of a maintenance run. Each is due once in every run, and finds its work in the state.
-[<RequireQualifiedAccess>]
+// A match over an enumeration needs no case for unnamed values, so that the compiler reports a missing member.
+#nowarn "104"
+
+/// The steps of a maintenance run. Each is due once in every run, and finds its work in the state. An enumeration lets
+/// the C# compiler check that every duty is dispatched.
 type Duty =
     /// Finishes upgrades, restores and topic deletions after a crash, and notes the backlogs of tables.
-    | FinishChanges
+    | FinishChanges = 0
     /// Forgets idle producers, transactional ids and committed offsets.
-    | ExpireClients
+    | ExpireClients = 1
     /// Moves idle clients to the archive.
-    | ArchiveClients
+    | ArchiveClients = 2
     /// Deletes whole chunks and pages that have expired.
-    | Retention
+    | Retention = 3
     /// Moves chunks into segments and pages.
-    | Merging
+    | Merging = 4
     /// Deletes expired records that share their chunk with newer ones.
-    | RetentionInChunks
+    | RetentionInChunks = 5
     /// Compacts by key, and then erases deleted records if that is due.
-    | Compaction
+    | Compaction = 6
     /// Erases what needs no compaction by key, since a broker that has just woken may not stay to finish that.
-    | EarlyErasure
+    | EarlyErasure = 7
     /// Deletes unreferenced objects, and trims the log.
-    | GarbageCollection
+    | GarbageCollection = 8
     /// Moves objects from the log store to the data store.
-    | MoveObjects
+    | MoveObjects = 9
     /// Saves and trims the checkpoints of the recovery window.
-    | KeepHistory
+    | KeepHistory = 10
 
 /// The most that a duty may destroy.
 [<RequireQualifiedAccess>]

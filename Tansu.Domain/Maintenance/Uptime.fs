@@ -72,6 +72,18 @@ module Uptime =
         IsWaking = uptime.SinceWake < Grace
     }
 
+    /// A topic's rules as far as the guard lets them apply. While nothing may expire they keep all records, unless an
+    /// operator has requested an erasure or the disk is short of space.
+    let guarded (guard: DutyGuard) (isErasureRequested: bool) (isDiskShort: bool) (cleanup: Cleanup) =
+        if Duties.allows guard Destroys.LiveData then
+            cleanup
+        elif isErasureRequested then
+            Cleanup.withoutRetention cleanup
+        elif isDiskShort then
+            Cleanup.makingRoom (int64 Grace.TotalMilliseconds) cleanup
+        else
+            Cleanup.keepingAll cleanup
+
     /// The time of the start or resume, in milliseconds since 1970; none once applications have had their time.
     let wokeAtMs (uptime: Uptime) =
         if uptime.SinceWake < Grace then

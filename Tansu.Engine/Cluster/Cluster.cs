@@ -40,6 +40,7 @@ public sealed class Cluster : IAsyncDisposable
     private readonly JobRunner _runner;
     private readonly ReaderWatch? _readerWatch;
     private readonly Func<IEnumerable<BucketPolicies>> _buckets;
+    private readonly ClusterDuties _duties;
     private readonly Housekeeper _housekeeper;
     private readonly UrgentCompaction _urgent;
     private readonly UrgentArchiving _archiving;
@@ -158,8 +159,10 @@ public sealed class Cluster : IAsyncDisposable
         _urgent = new UrgentCompaction(catalog, shards, StateBudget, Disk, turn, options);
         _archiving = new UrgentArchiving(shards, StateBudget, options);
         var clients = new ClientExpiry(catalog, logs.ShardOpener.Settings, options);
-        _housekeeper = new(catalog, shards, nodes, History, Schemas, DataStore, turn, clients, options)
+        _duties = new(catalog, shards, nodes, History, Schemas, DataStore, clients, options, turn.Stopping);
+        _housekeeper = new(_duties, turn, options)
         {
+            HasDataStore = DataStore is not null,
             Ended = _runner.Completion,
             Clock = logs.ShardOpener.Clock,
         };
@@ -588,7 +591,7 @@ public sealed class Cluster : IAsyncDisposable
         {
             // A store behind a network may not answer, and must not delay the stop for long.
             var saving = SaveFinalSnapshotsAsync(isLastBroker, grace - _options.TimeProvider.GetElapsedTime(begun));
-            await _housekeeper.MarkLogsAsync().WaitAsync(
+            await _duties.MarkLogsAsync().WaitAsync(
                 _nodeLease is null ? Timeout.InfiniteTimeSpan : grace / 2, _options.TimeProvider).Settled();
             await saving;
         }
@@ -615,11 +618,11 @@ public sealed class Cluster : IAsyncDisposable
         await (_parent?.DisposeAsync() ?? default);
     }
 
-    /// <inheritdoc cref="Housekeeper.MarkLogsAsync"/>
-    internal Task MarkLogsAsync() => _housekeeper.MarkLogsAsync();
+    /// <inheritdoc cref="IClusterDuties.MarkLogsAsync"/>
+    internal Task MarkLogsAsync() => _duties.MarkLogsAsync();
 
-    /// <summary>Runs one pass of the housekeeping, which otherwise runs in the background.</summary>
-    internal Task HousekeepAsync() => _housekeeper.PassAsync();
+    /// <summary>Does a maintenance run now, exactly as the background job does when one is due.</summary>
+    internal Task HousekeepAsync() => _housekeeper.RunInTurnAsync();
 
     /// <summary>
     /// Reads the catalog for other nodes, and renews this node's lease if that is due. Otherwise this happens at
@@ -689,11 +692,7 @@ public sealed class Cluster : IAsyncDisposable
         Disk?.OnShort = _urgent.Job.Wake;
         _shards.ForEach(shard =>
         {
-            shard.Compactor.GiveWay = async () =>
-            {
-                await _urgent.ShortenAsync();
-                await _housekeeper.GiveWayAsync();
-            };
+            shard.Compactor.GiveWay = _urgent.ShortenAsync;
             shard.Compactor.OnBacklog = _housekeeper.OnBacklog;
             _runner.Start(Stage.Coordination, shard.Groups.Job);
         });

@@ -65,7 +65,7 @@ public sealed class Compactor
         var names = new SegmentNames(log.Name, new Guid(writer), () => replica.Current, options.TimeProvider);
         var memory = options.MergeMemory ?? new MergeMemory(options.MemoryBytes * 2);
         var pace = new Pace(options);
-        _shard = new CompactedShard(replica, reader, log, blobs, cleanup, claim, names, memory);
+        _shard = new CompactedShard(replica, reader, log, blobs, cleanup, claim, names, memory, []);
         _options = options;
         _tally = new CommitTally(options);
         _retention = new Retention();
@@ -96,7 +96,7 @@ public sealed class Compactor
     /// </summary>
     public Action? OnBacklog { get; set; }
 
-    /// <summary>Runs between the steps of long duties, so that others get their turn.</summary>
+    /// <summary>Runs between the steps of all long work, so that urgent compaction gets its turn.</summary>
     internal Func<Task>? GiveWay { get; set; }
 
     /// <summary>Counts the records of a committed entry. Called for every entry, in order.</summary>
@@ -114,31 +114,9 @@ public sealed class Compactor
     /// <summary>Resets the backlog, because a pass begins or another broker compacts the shard.</summary>
     public void ForgetBacklog() => _tally.ForgetBacklog();
 
-    /// <summary>Runs one pass, which does everything that is due.</summary>
-    /// <returns>Counts of this pass.</returns>
-    /// <exception cref="StoreUnavailableException">The store does not answer now. The next pass continues.</exception>
-    /// <exception cref="TimeoutException">The store did not answer in time. The next pass continues.</exception>
-    /// <exception cref="StoreRefusedException">
-    /// The store refuses for good, or refuses something that the whole shard needs.
-    /// </exception>
-    public async Task<CompactionCounts> PassAsync(CancellationToken cancellationToken)
-    {
-        ForgetBacklog();
-        var scope = BeginPass(cancellationToken);
-        using (scope)
-        {
-            foreach (var duty in Duties.all.Where(static duty => !duty.IsEarlyErasure))
-            {
-                await DoAsync(scope, duty);
-            }
-        }
-
-        return scope.Counts;
-    }
-
     /// <summary>
     /// Runs a pass that only frees memory. If the usual steps do not halve the index, it merges chunks and moves them
-    /// into index pages earlier than usual. Fails as a usual pass does.
+    /// into index pages earlier than usual. Fails as <see cref="DoAsync"/> does.
     /// </summary>
     /// <returns>Counts of this pass.</returns>
     public Task<CompactionCounts> ShortenIndexAsync(CancellationToken cancellationToken) =>
@@ -197,8 +175,9 @@ public sealed class Compactor
     public async Task<bool> FinishErasureAsync(
         long endMs, Action<CompactionCounts> onCounted, CancellationToken cancellationToken)
     {
-        if (!await _trimmer.EraseNowAsync(cancellationToken)
-            || _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds() <= endMs)
+        var areEntriesGone = false;
+        await InScopeAsync(EraseEntriesAsync, cancellationToken);
+        if (!areEntriesGone || _options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds() <= endMs)
         {
             return false;
         }
@@ -213,14 +192,34 @@ public sealed class Compactor
         return state.Garbage.Values.All(sinceMs => sinceMs > endMs)
             && !Array.Exists(state.Ledger.Parts, part => LedgerModule.hasGarbageBefore(endMs + 1, part));
 
+        async Task EraseEntriesAsync(CompactionScope scope)
+        {
+            var erasing = _trimmer.EraseNowAsync(cancellationToken);
+            await scope.GiveWayUntilAsync(erasing);
+            areEntriesGone = await erasing;
+        }
+
         Task DeleteAsync(CompactionScope scope) =>
             _shelves.CollectNowAsync(scope, StraySearch.All, keepsHistory: false);
     }
 
     /// <summary>Begins a pass, whose duties the caller runs. The caller disposes the result.</summary>
-    internal CompactionScope BeginPass(CancellationToken cancellationToken, Action<CompactionCounts>? onCounted = null)
+    /// <param name="giveWay">Lets the other duties of a maintenance run go ahead; null outside a run.</param>
+    /// <param name="onCounted">Receives the work, piece by piece.</param>
+    /// <param name="cancellationToken">Abandons the pass.</param>
+    internal CompactionScope BeginPass(
+        Func<Task>? giveWay, Action<CompactionCounts>? onCounted, CancellationToken cancellationToken)
     {
-        return new CompactionScope(_shard, _options, GiveWay, onCounted, cancellationToken) { OnPublished = Count };
+        return new CompactionScope(_shard, _options, GiveWayAsync, onCounted, cancellationToken)
+        {
+            OnPublished = Count,
+        };
+
+        async Task GiveWayAsync()
+        {
+            await (GiveWay?.Invoke() ?? Task.CompletedTask);
+            await (giveWay?.Invoke() ?? Task.CompletedTask);
+        }
 
         void Count(CompactionCounts more)
         {
@@ -231,8 +230,13 @@ public sealed class Compactor
         }
     }
 
-    /// <summary>Does a duty of a pass, if it concerns records. Fails as <see cref="PassAsync"/> does.</summary>
-    internal async Task DoAsync(CompactionScope scope, Duty duty)
+    /// <summary>Does a duty of a pass, unless an earlier one has failed.</summary>
+    /// <exception cref="StoreUnavailableException">The store does not answer now. The next pass continues.</exception>
+    /// <exception cref="TimeoutException">The store did not answer in time. The next pass continues.</exception>
+    /// <exception cref="StoreRefusedException">
+    /// The store refuses for good, or refuses something that the whole shard needs.
+    /// </exception>
+    internal async Task DoAsync(CompactionScope scope, Func<Compactor, CompactionScope, Task> duty)
     {
         try
         {
@@ -242,16 +246,7 @@ public sealed class Compactor
                 await PrepareAsync(scope);
             }
 
-            await (scope.HasEnded ? Task.CompletedTask : duty switch
-            {
-                { IsRetention: true } => TryAsync(() => ExpireAsync(scope)),
-                { IsMerging: true } => TryAsync(() => MergeAsync(scope)),
-                { IsRetentionInChunks: true } => TryAsync(() => _retention.ExpireInsideAsync(scope, isExact: false)),
-                { IsCompaction: true } => CompactAsync(),
-                { IsEarlyErasure: true } => TryAsync(() => _eraser.EraseEarlyAsync(scope)),
-                { IsGarbageCollection: true } => CollectAsync(),
-                _ => Task.CompletedTask,
-            });
+            await (scope.HasEnded ? Task.CompletedTask : duty(this, scope));
         }
         catch (Exception failure)
         {
@@ -263,33 +258,53 @@ public sealed class Compactor
                 throw;
             }
         }
+    }
 
-        Task TryAsync(Func<Task> step) => scope.Guard.TryWithoutLimitAsync(step);
+    /// <inheritdoc cref="Duty.Retention"/>
+    internal Task ExpireAsync(CompactionScope scope) => scope.Guard.TryWithoutLimitAsync(() => ExpireIfDueAsync(scope));
 
-        async Task CompactAsync()
+    /// <inheritdoc cref="Duty.Merging"/>
+    internal Task MergeAsync(CompactionScope scope) => scope.Guard.TryWithoutLimitAsync(() => MergeIfDueAsync(scope));
+
+    /// <inheritdoc cref="Duty.RetentionInChunks"/>
+    internal Task ExpireInChunksAsync(CompactionScope scope) =>
+        scope.Guard.TryWithoutLimitAsync(() => _retention.ExpireInsideAsync(scope, isExact: false));
+
+    /// <inheritdoc cref="Duty.Compaction"/>
+    internal async Task CompactAsync(CompactionScope scope)
+    {
+        await scope.Guard.TryWithoutLimitAsync(() => _keys.CleanDueAsync(scope, scope.Cleanups()));
+        if (scope.Counts.PartitionsCleaned > 0)
         {
-            await TryAsync(() => _keys.CleanDueAsync(scope, scope.Cleanups()));
-            if (scope.Counts.PartitionsCleaned > 0)
-            {
-                // Only compacted pages move into branches.
-                await TryAsync(() => _shelves.ShelveAsync(scope, _options.Limits));
-            }
-
-            MergingWaitsForSpace = scope.Space is { IsRetained: true, Postponed: > 0 };
-            await TryAsync(() => _eraser.EraseIfDueAsync(scope));
-
-            // A collection that has interrupted this duty was held back by it, and could not date its erasure.
-            await (scope.CollectsAsOfMs < long.MaxValue ? CollectAsync() : Task.CompletedTask);
+            // Only compacted pages move into branches.
+            await scope.Guard.TryWithoutLimitAsync(() => _shelves.ShelveAsync(scope, _options.Limits));
         }
 
-        async Task CollectAsync()
+        MergingWaitsForSpace = scope.Space is { IsRetained: true, Postponed: > 0 };
+        await scope.Guard.TryWithoutLimitAsync(() => _eraser.EraseIfDueAsync(scope));
+
+        // A collection that has interrupted this duty was held back by it, and could not date its erasure.
+        await (scope.CollectsAsOfMs < long.MaxValue ? CollectAsync(scope) : Task.CompletedTask);
+    }
+
+    /// <inheritdoc cref="Duty.EarlyErasure"/>
+    internal Task EraseEarlyAsync(CompactionScope scope) =>
+        scope.Guard.TryWithoutLimitAsync(() => _eraser.EraseEarlyAsync(scope));
+
+    /// <inheritdoc cref="Duty.GarbageCollection"/>
+    internal async Task CollectAsync(CompactionScope scope)
+    {
+        // The segments of running jobs are not committed yet, and must not pass for strays.
+        var keepsJobsMs = (_keys.NamesFromMs + _options.KeptMs) ?? long.MaxValue;
+        scope.CollectsAsOfMs = Math.Min(_eraser.CollectsAsOfMs(scope), keepsJobsMs);
+        var deleter = new ObjectDeleter(scope, _options.DeletingTime) { NewBytes = _tally.LastBacklogBytes };
+        await scope.Guard.TryWithoutLimitAsync(() => _shelves.CollectAsync(scope, _merger, deleter));
+        if (deleter.HasLeftSome)
         {
-            // The segments of running jobs are not committed yet, and must not pass for strays.
-            var keepsJobsMs = (_keys.NamesFromMs + _options.KeptMs) ?? long.MaxValue;
-            scope.CollectsAsOfMs = Math.Min(_eraser.CollectsAsOfMs(scope), keepsJobsMs);
-            await TryAsync(() => _shelves.CollectAsync(scope, _merger));
-            await _trimmer.TrimAsync(scope.Token);
+            OnBacklog?.Invoke();
         }
+
+        await _trimmer.TrimAsync(scope.Token);
     }
 
     /// <inheritdoc cref="Duties.overdue"/>
@@ -324,7 +339,7 @@ public sealed class Compactor
         CancellationToken cancellationToken,
         Action<CompactionCounts>? onCounted = null)
     {
-        using var scope = BeginPass(cancellationToken, onCounted);
+        using var scope = BeginPass(giveWay: null, onCounted, cancellationToken);
         try
         {
             if (_linker is not null)
@@ -352,7 +367,7 @@ public sealed class Compactor
         await scope.Guard.TryWithoutLimitAsync(() => scope.Space.FindRetentionAsync(scope.Token));
     }
 
-    private async Task ExpireAsync(CompactionScope scope)
+    private async Task ExpireIfDueAsync(CompactionScope scope)
     {
         var (cleanup, state) = (scope.Cleanups(), scope.State);
         var isDue = CompactionPlan.expired(cleanup, scope.NowMs, state).Length > 0
@@ -364,7 +379,7 @@ public sealed class Compactor
         }
     }
 
-    private async Task MergeAsync(CompactionScope scope)
+    private async Task MergeIfDueAsync(CompactionScope scope)
     {
         if (!(scope.HasWork || IsMergingDue(scope)) || !await scope.Claim.TakeAsync())
         {
@@ -446,7 +461,7 @@ public sealed class Compactor
 
         foreach (var limits in (CompactionLimits[])[_options.Limits, _options.Limits.Tight])
         {
-            await _merger.MergeSmallAsync(scope, () => scope.State, limits, IsHalved);
+            await _merger.MergeSmallAsync(scope, scope.UnreservedState, limits, IsHalved);
             if (!IsHalved() && await scope.Claim.TakeAsync())
             {
                 await _shelves.ShelveAsync(scope, limits);

@@ -1,32 +1,17 @@
 using System.Runtime.ExceptionServices;
 using Tansu.Domain;
 using Tansu.Engine.Background;
-using Tansu.Engine.Lake;
-using Tansu.Engine.Nodes;
-using Tansu.Engine.Restoring;
-using Tansu.Engine.Schemas;
+using Tansu.Engine.Compaction;
 using Tansu.Log;
 
 namespace Tansu.Engine.Housekeeping;
 
 /// <summary>
-/// Runs maintenance: does the duties that <see cref="Duties.next"/> picks, on the shards that this node leads. Other
-/// shards cost it no request. Writes only if there is something to do, so an idle cluster is silent.
+/// Runs maintenance: does the duties that <see cref="Duties.next"/> picks. Writes only if there is something to do, so
+/// an idle cluster is silent.
 /// </summary>
-internal sealed class Housekeeper(
-    CatalogLog catalog,
-    ShardSet shards,
-    ClusterNodes nodes,
-    ClusterHistory history,
-    SchemaRegistry schemas,
-    DataStoreKeeper? dataStore,
-    PassTurn turn,
-    ClientExpiry clients,
-    CommonOptions options)
+internal sealed class Housekeeper(IClusterDuties cluster, PassTurn turn, CommonOptions options)
 {
-    /// <summary>Limits the archiving of one run, so that a stream of new clients cannot delay compaction.</summary>
-    private const int MaxArchiveRounds = 16;
-
     /// <summary>
     /// The first run waits this long, so that a start stays cheap, unless it is overdue or producers write much.
     /// </summary>
@@ -34,9 +19,6 @@ internal sealed class Housekeeper(
 
     /// <summary>The duties that have begun, with their timestamps. All but the last are letting others run.</summary>
     private readonly List<(Duty Duty, long Begun)> _running = [];
-
-    /// <summary>The innermost run, if its duties may be interrupted.</summary>
-    private MaintenanceRun? _run;
 
     /// <summary>Both clocks at the start of the last run, since either may miss a suspension.</summary>
     private (DateTimeOffset Time, long Timestamp) _begun;
@@ -50,6 +32,9 @@ internal sealed class Housekeeper(
     /// <summary>Guards the duties that destroy.</summary>
     public required WakeClock Clock { get; init; }
 
+    /// <summary>Whether producers may be waiting for objects to move to a data store.</summary>
+    public bool HasDataStore { get; init; }
+
     public Job Job => field ??= new Job("housekeeping", RunJobAsync)
     {
         FollowsCalendar = true,
@@ -57,7 +42,7 @@ internal sealed class Housekeeper(
 
         // Report a lasting failure less and less often, in the end about once for each interval. Producers may be
         // waiting for a data store to come back, so do not pause for long then.
-        Backoff = dataStore is null
+        Backoff = !HasDataStore
             ? (options.StoreTimeout, turn.Interval > options.StoreTimeout ? turn.Interval : options.StoreTimeout)
             : (turn.LeastPause, turn.LeastPause),
     };
@@ -70,8 +55,17 @@ internal sealed class Housekeeper(
         && (options.TimeProvider.GetElapsedTime(_begun.Timestamp) >= (_hasBacklog ? turn.LeastPause : turn.Interval)
             || options.TimeProvider.GetUtcNow() - _begun.Time >= turn.Interval);
 
-    /// <summary>Does every duty once and in order, after the current run has ended.</summary>
-    public Task PassAsync() => RunInTurnAsync(mayInterrupt: false);
+    /// <summary>Does a run after the current one has ended, and throws its first failure at the end.</summary>
+    public async Task RunInTurnAsync()
+    {
+        var failure = await turn.TakeAsync(async () =>
+        {
+            _failure = null;
+            await RunAsync();
+            return _failure;
+        });
+        failure?.Throw();
+    }
 
     /// <summary>Brings the next run forward, because many records have gathered. For any thread.</summary>
     public void OnBacklog()
@@ -79,29 +73,6 @@ internal sealed class Housekeeper(
         _hasBacklog = true;
         Job.Wake();
     }
-
-    /// <summary>
-    /// Lets other duties run if the caller's has used up its time: the rest of its run, and then each run that is due.
-    /// The caller has the turn.
-    /// </summary>
-    public async Task GiveWayAsync()
-    {
-        if (_run is { } run)
-        {
-            await DoWaitingAsync(run);
-            if (IsRunDue && !Clock.Guard.DoubtsClock && PickFrom(Duties.all) is not null)
-            {
-                await RunAsync(mayInterrupt: true);
-            }
-        }
-    }
-
-    /// <summary>Moves the marks of all logs to their ends, as far as the store allows now.</summary>
-    public Task MarkLogsAsync() => Task.WhenAll(shards.All
-        .Select(static shard => shard.Guard)
-        .Append(catalog.Guard)
-        .Append(schemas.Log?.Guard)
-        .Select(static guard => guard?.MarkAsync() ?? Task.CompletedTask));
 
     private async Task<Pause> RunJobAsync(CancellationToken stopping)
     {
@@ -111,48 +82,40 @@ internal sealed class Housekeeper(
             return Pause.Of(TimeSpan.FromSeconds(1));
         }
 
-        await RunInTurnAsync(mayInterrupt: true);
+        await RunInTurnAsync();
         var took = options.TimeProvider.GetElapsedTime(_begun.Timestamp);
         return new Pause(turn.LeastPause - took, turn.Interval - turn.LeastPause);
     }
 
-    /// <summary>Takes the turn for a run, and throws its first failure at the end.</summary>
-    private async Task RunInTurnAsync(bool mayInterrupt)
-    {
-        var failure = await turn.TakeAsync(async () =>
-        {
-            _failure = null;
-            await RunAsync(mayInterrupt);
-            return _failure;
-        });
-        failure?.Throw();
-    }
-
-    private async Task RunAsync(bool mayInterrupt)
+    private async Task RunAsync()
     {
         _begun = (options.TimeProvider.GetUtcNow(), options.TimeProvider.GetTimestamp());
         _hasBacklog = false;
-        foreach (var shard in shards.All)
-        {
-            // In a shard that another node leads, each later commit would otherwise wake this broker for nothing.
-            shard.Compactor.ForgetBacklog();
-            shard.GroupRecords.ForgetIfUnread();
-        }
-
-        var outer = _run;
-        using var run = new MaintenanceRun(options, turn.Stopping);
+        cluster.OnRunBegins();
+        using var run = new MaintenanceRun(GiveWayAsync, options, turn.Stopping);
         try
         {
-            _run = mayInterrupt ? run : null;
             await DoWaitingAsync(run);
         }
         finally
         {
-            _run = outer;
             _endedAt = options.TimeProvider.GetTimestamp();
         }
 
-        await MarkLogsAsync().WaitAsync(turn.Stopping);
+        await cluster.MarkLogsAsync().WaitAsync(turn.Stopping);
+    }
+
+    /// <summary>
+    /// Lets other duties run if the current one has used up its time: the rest of its run, and then each run that is
+    /// due.
+    /// </summary>
+    private async Task GiveWayAsync(MaintenanceRun run)
+    {
+        await DoWaitingAsync(run);
+        if (IsRunDue && !Clock.Guard.DoubtsClock && PickFrom(Duties.all) is not null)
+        {
+            await RunAsync();
+        }
     }
 
     private Duty? PickFrom(IEnumerable<Duty> waiting)
@@ -169,7 +132,11 @@ internal sealed class Housekeeper(
             _running.Add((duty, options.TimeProvider.GetTimestamp()));
             try
             {
-                await DoAsync(run, duty);
+                foreach (var step in StepsOf(run, duty))
+                {
+                    await TryAsync(step);
+                    await GiveWayAsync(run);
+                }
             }
             finally
             {
@@ -178,38 +145,25 @@ internal sealed class Housekeeper(
         }
     }
 
-    private async Task DoAsync(MaintenanceRun run, Duty duty)
+    private IEnumerable<Func<Task>> StepsOf(MaintenanceRun run, Duty duty)
     {
-        var (timeout, stopping) = (options.StoreTimeout, turn.Stopping);
-        if (duty.IsFinishChanges)
+        return duty switch
         {
-            await TryAsync(() => catalog.FinishUpgradeAsync(timeout));
-            await TryAsync(async () =>
-            {
-                await history.AbandonOverdueAsync();
-                await catalog.FinishRemovalsAsync(timeout);
-            });
-            await TryAsync(() => TableHealth.NoteBacklogsAsync(catalog, shards, nodes, options));
-        }
-        else if (duty.IsKeepHistory)
-        {
-            await TryAsync(() => catalog.Replica.KeepHistoryAsync(stopping));
-            await TryAsync(() => schemas.Log?.Replica.KeepHistoryAsync(stopping) ?? Task.CompletedTask);
-        }
+            Duty.FinishChanges => cluster.FinishChanges(),
+            Duty.ExpireClients => cluster.ExpireClients(),
+            Duty.ArchiveClients => cluster.ArchiveClients(),
+            Duty.Retention => OnRecords(static (shard, scope) => shard.ExpireAsync(scope)),
+            Duty.Merging => OnRecords(static (shard, scope) => shard.MergeAsync(scope)),
+            Duty.RetentionInChunks => OnRecords(static (shard, scope) => shard.ExpireInChunksAsync(scope)),
+            Duty.Compaction => OnRecords(static (shard, scope) => shard.CompactAsync(scope)),
+            Duty.EarlyErasure => OnRecords(static (shard, scope) => shard.EraseEarlyAsync(scope)),
+            Duty.GarbageCollection => OnRecords(static (shard, scope) => shard.CollectAsync(scope)),
+            Duty.MoveObjects => cluster.MoveObjects(),
+            Duty.KeepHistory => cluster.KeepHistory(),
+        };
 
-        foreach (var shard in shards.All.Where(shard => nodes.Keeps(shard.Index)))
-        {
-            await TryAsync(() => duty switch
-            {
-                { IsFinishChanges: true } => FinishChangesAsync(shard),
-                { IsExpireClients: true } => clients.ExpireAsync(shard),
-                { IsArchiveClients: true } => ArchiveAsync(shard),
-                { IsMoveObjects: true } => dataStore?.MoveAsync(shard, stopping) ?? Task.CompletedTask,
-                { IsKeepHistory: true } => shard.Replica.KeepHistoryAsync(stopping),
-                _ => run.CompactAsync(shard, duty),
-            });
-            await GiveWayAsync();
-        }
+        IEnumerable<Func<Task>> OnRecords(Func<Compactor, CompactionScope, Task> work) =>
+            cluster.Compactors.Select(shard => new Func<Task>(() => run.DoAsync(shard, work)));
     }
 
     /// <summary>
@@ -224,22 +178,6 @@ internal sealed class Housekeeper(
         catch (Exception failure) when (!turn.Stopping.IsCancellationRequested && !Ended.IsCompleted)
         {
             _failure ??= ExceptionDispatchInfo.Capture(failure);
-        }
-    }
-
-    /// <summary>Also reads the shard's log, on which the later duties plan.</summary>
-    private async Task FinishChangesAsync(ClusterShard shard)
-    {
-        await shard.Replica.CatchUpAsync(options.StoreTimeout);
-        await catalog.SpreadEpochAsync([shard], options.StoreTimeout);
-    }
-
-    private async Task ArchiveAsync(ClusterShard shard)
-    {
-        var rounds = 1;
-        while (await shard.Archiver.ArchiveAsync(isMemoryShort: false, turn.Stopping) && rounds < MaxArchiveRounds)
-        {
-            rounds++;
         }
     }
 }

@@ -43,6 +43,7 @@ let tests =
         StoredValues.tests
         WithoutPower.tests
         GarbageGrace.tests
+        SlowGarbage.tests
         Erasing.tests
         LinkedFiles.tests
         LeavingSpace.tests

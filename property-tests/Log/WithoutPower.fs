@@ -54,7 +54,7 @@ let private record (random: Random) =
                         recorder.Look() |> ignore
 
                         if number % 6 = 0 then
-                            let! _ = compactor.PassAsync none
+                            let! _ = compactor.Maintain none
                             ()
 
                     return! Compacting.readAll one (partition 0)

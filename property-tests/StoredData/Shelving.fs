@@ -64,7 +64,7 @@ let private upgrade (archive: string) =
             Compactor(replica, reader, log, store.Blobs, (fun _ -> ValueNone), options)
 
         for _ in 1..4 do
-            let! _ = compactor.PassAsync none
+            let! _ = compactor.Maintain none
             do! Task.Delay 2
 
         let state = replica.Current.State
@@ -81,7 +81,7 @@ let private upgrade (archive: string) =
         let! _ = replica.SubmitAsync(RemoveTopics topics, Payload.None, CheckedStore.Timeout)
 
         for _ in 1..6 do
-            let! _ = compactor.PassAsync none
+            let! _ = compactor.Maintain none
             do! Task.Delay 2
 
         let! left = Stores.Helpers.namesOf store.Blobs (DataObjectName.Prefix "shard-0")

@@ -29,7 +29,7 @@ internal sealed class ActiveSegments
         {
             var finding = Array.ConvertAll(group, key =>
                 FindAsync(scope, key, cleanup.Invoke(key.TopicId).Value, _known.GetValueOrDefault(key)));
-            await GiveWayUntilAsync(scope, Task.WhenAll(finding));
+            await scope.GiveWayUntilAsync(Task.WhenAll(finding));
             foreach (var (key, segment) in group.Zip(finding))
             {
                 await scope.Guard.TryIntactAsync(key, async () => found.TryAdd(key, await segment));
@@ -41,23 +41,6 @@ internal sealed class ActiveSegments
         }
 
         return found;
-    }
-
-    private static async Task GiveWayUntilAsync(CompactionScope scope, Task reading)
-    {
-        try
-        {
-            while (!reading.IsCompleted)
-            {
-                await scope.WaitBrieflyAsync(reading);
-                await scope.GiveWayAsync();
-            }
-        }
-        finally
-        {
-            // The reads use the memory of the pass, so none may outlast a failure.
-            await reading.Settled();
-        }
     }
 
     /// <exception cref="RecordFormatException">The partition's records are corrupt.</exception>

@@ -40,6 +40,18 @@ internal sealed class CleaningQueue(
     /// <summary>Cleans the partitions. Returns whether it has reached all.</summary>
     public async Task<bool> RunAsync(TopicPartition[] keys)
     {
+        try
+        {
+            return await CleanAsync(keys);
+        }
+        finally
+        {
+            scope.Reserved.Clear();
+        }
+    }
+
+    private async Task<bool> CleanAsync(TopicPartition[] keys)
+    {
         Array.ForEach(keys, _waiting.Enqueue);
         var clock = scope.Options.TimeProvider;
         var (toldAt, jobCount) = (clock.GetTimestamp(), 0);
@@ -105,6 +117,7 @@ internal sealed class CleaningQueue(
             if (part is not null)
             {
                 parts.Add(part);
+                scope.Reserved[key] = part.Rule.EndOffset;
                 bytes += part.Bytes;
                 chunks += part.Chunks.Length;
 
@@ -143,6 +156,7 @@ internal sealed class CleaningQueue(
     private async Task<CleaningOutcome?> EndAsync(CleaningJob job, Task<CleaningOutcome?> task)
     {
         var first = job.Parts[0].Partition;
+        Array.ForEach(job.Parts, part => scope.Reserved.Remove(part.Partition));
         CleaningOutcome? outcome = null;
         if (job.Parts.Length > 1 && task.Exception?.InnerException is StoreException or RecordFormatException)
         {

@@ -51,7 +51,11 @@ internal sealed class DeletedBytes(CompactionScope scope)
                 });
             }
 
-            await ListAsync(names, isAll: index < 0, lengths);
+            // A versioned bucket may take minutes to list past its delete markers.
+            var listing = ListAsync(names, isAll: index < 0, lengths);
+            await scope.WaitBrieflyAsync(listing);
+            await scope.GiveWayUntilAsync(listing);
+            await listing;
             fromMs = untilMs;
             if (fromMs == long.MaxValue || lengths.Count >= scope.Options.MemoryBytes / 4 / ObjectBytes)
             {

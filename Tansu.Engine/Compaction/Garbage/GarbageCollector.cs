@@ -27,6 +27,9 @@ internal enum StraySearch
 /// <param name="keeper">Changes the ledger.</param>
 internal sealed class GarbageCollector(CompactionScope scope, CompactorOptions options, LedgerKeeper keeper)
 {
+    /// <summary>A run's search for strays narrows to recent objects if a page of its listing takes this long.</summary>
+    private static readonly TimeSpan PagePatience = TimeSpan.FromSeconds(2.5);
+
     /// <summary>Lengths of the listed objects that the state counts.</summary>
     public Dictionary<string, long> NeededBytes { get; } = new(StringComparer.Ordinal);
 
@@ -138,8 +141,11 @@ internal sealed class GarbageCollector(CompactionScope scope, CompactorOptions o
             });
         }
 
-        await scope.Blobs.DeleteAsync(doomed, scope.Token);
-        scope.Count(new CompactionCounts { ObjectsDeleted = doomed.Count });
+        var left = doomed.Skip(await keeper.Deleter.DeleteAsync(doomed)).ToHashSet(StringComparer.Ordinal);
+        forgotten.RemoveAll(left.Contains);
+
+        // Only another listing finds the remaining strays.
+        HasListed &= left.IsSubsetOf(due);
         if (forgotten.Count > 0)
         {
             await scope.SubmitAsync(ShardCommand.NewForgetGarbage([.. forgotten]));
@@ -152,13 +158,33 @@ internal sealed class GarbageCollector(CompactionScope scope, CompactorOptions o
         var state = scope.State;
         var lookup = new LedgerLookup(scope.Reader, state);
         var isComplete = true;
-        foreach (var (fromMs, untilMs) in Ranges(search, state.Ledger, beforeMs))
+        var patience = search == StraySearch.All ? Timeout.InfiniteTimeSpan : PagePatience;
+        using var late = new CancellationTokenSource(Timeout.InfiniteTimeSpan, options.TimeProvider);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, scope.Token);
+        try
         {
+            foreach (var (fromMs, untilMs) in Ranges(search, state.Ledger, beforeMs))
+            {
+                await ListAsync(fromMs, untilMs, either.Token);
+            }
+        }
+        catch (OperationCanceledException) when (late.IsCancellationRequested && !scope.Token.IsCancellationRequested)
+        {
+            // A versioned bucket lists slowly past its delete markers. Earlier collections have searched older times.
+            var searchedMs = state.ObjectsCollectedBeforeMs - (long)options.Grace.TotalMilliseconds;
+            await ListAsync(Math.Clamp(searchedMs, 0, Math.Max(0, beforeMs)), beforeMs, scope.Token);
+        }
+
+        return isComplete;
+
+        async Task ListAsync(long fromMs, long untilMs, CancellationToken token) =>
             isComplete &= await scope.Guard.TryReadAsync(async () =>
             {
+                late.CancelAfter(patience);
                 await foreach (var (name, length, _) in
-                    ObjectListing.ListAsync(scope.Blobs, LogName, fromMs, untilMs, scope.Token))
+                    ObjectListing.ListAsync(scope.Blobs, LogName, fromMs, untilMs, token))
                 {
+                    late.CancelAfter(Timeout.InfiniteTimeSpan);
                     if (IsOld(name, beforeMs) && await lookup.IsStrayAsync(name, scope.Token))
                     {
                         strays.Add(name);
@@ -167,11 +193,10 @@ internal sealed class GarbageCollector(CompactionScope scope, CompactorOptions o
                     {
                         NeededBytes[name] = length;
                     }
+
+                    late.CancelAfter(patience);
                 }
             });
-        }
-
-        return isComplete;
     }
 
     /// <summary>The ranges of time to list. The older ones are a random sample, which needs no memory.</summary>

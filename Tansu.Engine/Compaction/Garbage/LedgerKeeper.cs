@@ -31,6 +31,9 @@ internal sealed class LedgerKeeper(CompactionScope scope)
     /// </summary>
     public long DeletesBeforeMs { get; set; }
 
+    /// <summary>Deletes the garbage of the state and of the ledger.</summary>
+    public ObjectDeleter Deleter { get; init; } = new(scope, limit: null);
+
     private string LogName => scope.Reader.LogName;
 
     private int PartRows => scope.Options.Shelving.PartRows;
@@ -65,6 +68,11 @@ internal sealed class LedgerKeeper(CompactionScope scope)
             for (var end = Math.Min(work.Count, next + PartRows); next < end; next++)
             {
                 var (key, name) = work[next];
+                if (name is null && Deleter.HasLeftSome)
+                {
+                    continue;
+                }
+
                 var index = LedgerModule.indexOf(key.TimeMs, state.Ledger);
                 if (!steps.ContainsKey(index) && steps.Count == PartsAtOnce)
                 {
@@ -149,7 +157,7 @@ internal sealed class LedgerKeeper(CompactionScope scope)
         await scope.SubmitAsync(ShardCommand.NewChangeLedger(change, namedAtMs));
     }
 
-    /// <summary>Deletes the objects of rows that are due, and returns the other rows.</summary>
+    /// <summary>Deletes the objects of rows that are due, as time allows, and returns the other rows.</summary>
     private async Task<LedgerRow[]> DeleteGarbageAsync(ShardState state, LedgerRow[] rows)
     {
         // The true count is the row's plus the state's. It stays 0 only if the name is too old for new entries.
@@ -163,14 +171,10 @@ internal sealed class LedgerKeeper(CompactionScope scope)
         var isDoomed = rows.ToLookup(row => IsDue(row)
             && !IsHeld(row.Key.TimeMs, row.GarbageSinceMs)
             && !state.Garbage.ContainsKey(row.Key.ToName(LogName)));
-        if (isDoomed[true].Select(row => row.Key.ToName(LogName)).ToArray() is { Length: > 0 } names)
-        {
-            await scope.Blobs.DeleteAsync(names, scope.Token);
-            scope.Count(new CompactionCounts { ObjectsDeleted = names.Length });
-        }
-
+        var deletedCount = await Deleter.DeleteAsync([.. isDoomed[true].Select(row => row.Key.ToName(LogName))]);
+        var deleted = isDoomed[true].Take(deletedCount).Select(static row => row.Key).ToHashSet();
         HasKept |= isDoomed[false].Any(IsDue);
-        return [.. isDoomed[false]];
+        return Array.FindAll(rows, row => !deleted.Contains(row.Key));
     }
 
     /// <summary>Adds the counts of garbage that a restored topic needs again. Its rows would stay due.</summary>

@@ -50,12 +50,13 @@ internal sealed class Shelves
             : Task.CompletedTask;
 
     /// <summary>Deletes due garbage. Then rewrites the needed parts of sparse objects, so that these go.</summary>
-    public async Task CollectAsync(CompactionScope scope, Merger merger)
+    public async Task CollectAsync(CompactionScope scope, Merger merger, ObjectDeleter deleter)
     {
         // Objects that no entry ever named are few, and listing a large store is expensive. So look only now and then.
         var (options, now) = (scope.Options, scope.Now);
         var listsStrays = now - _listedAt >= options.Grace / 4 || now - _listedAt >= options.ErasePeriod / 4;
-        var collector = await CollectAsync(scope, options, listsStrays ? StraySearch.Recent : StraySearch.None);
+        var search = listsStrays ? StraySearch.Recent : StraySearch.None;
+        var collector = await CollectAsync(scope, options, search, deleter);
         var sparse = collector.NeededBytes.Count == 0
             ? []
             : CompactionPlan.sparseJobs(options.JobBytes, collector.NeededBytes, scope.LastingState());
@@ -67,13 +68,15 @@ internal sealed class Shelves
     public Task CollectNowAsync(CompactionScope scope, StraySearch search, bool keepsHistory)
     {
         var history = keepsHistory ? scope.Options.History : static () => TimeSpan.Zero;
-        return CollectAsync(scope, scope.Options with { Grace = TimeSpan.Zero, History = history }, search);
+        var options = scope.Options with { Grace = TimeSpan.Zero, History = history };
+        return CollectAsync(scope, options, search, new ObjectDeleter(scope, limit: null));
     }
 
     private async Task<GarbageCollector> CollectAsync(
-        CompactionScope scope, CompactorOptions options, StraySearch search)
+        CompactionScope scope, CompactorOptions options, StraySearch search, ObjectDeleter deleter)
     {
-        var (keeper, now) = (Keeper(scope), scope.Now);
+        var now = scope.Now;
+        var keeper = new LedgerKeeper(scope) { ListedMs = _listedMs, Deleter = deleter };
         var collector = new GarbageCollector(scope, options, keeper)
         {
             LedgerRests = search != StraySearch.All && now < _ledgerRestsUntil,

@@ -17,6 +17,9 @@ internal sealed class CommitTally(CompactorOptions options)
     /// <summary>The newest entry that may have record batches.</summary>
     public long LastPayloadEntry => Interlocked.Read(ref _lastPayloadEntry);
 
+    /// <summary>The bytes of records that had gathered when the latest run began.</summary>
+    public long LastBacklogBytes { get; private set; }
+
     /// <summary>Begins at the log's end. An earlier broker may have left entries to trim, and deletions.</summary>
     public void Begin(long lastEntry) => _lastPayloadEntry = _deletions = lastEntry;
 
@@ -68,7 +71,7 @@ internal sealed class CommitTally(CompactorOptions options)
 
     public void ForgetBacklog()
     {
-        Interlocked.Exchange(ref _backlogBytes, 0);
+        LastBacklogBytes = Interlocked.Exchange(ref _backlogBytes, 0);
         Interlocked.Exchange(ref _backlogEntries, 0);
     }
 }

@@ -21,7 +21,8 @@ internal sealed record CompactedShard(
     Func<TopicId, FSharpValueOption<Cleanup>> CleanupOf,
     CompactionClaim Claim,
     SegmentNames Names,
-    MergeMemory Memory);
+    MergeMemory Memory,
+    Dictionary<TopicPartition, long> Reserved);
 
 /// <summary>
 /// Shared state of one compaction pass: the shard, its readers and writers, and counts. Jobs that run side by side may
@@ -40,7 +41,7 @@ internal sealed class CompactionScope : IDisposable
 
     private readonly Lock _lock = new();
     private readonly CompactedShard _shard;
-    private readonly Func<Task>? _giveWay;
+    private readonly Func<Task> _giveWay;
     private readonly Action<CompactionCounts>? _onCounted;
     private CompactionCounts _unpublished;
     private long _namedAtMs = long.MaxValue;
@@ -49,7 +50,7 @@ internal sealed class CompactionScope : IDisposable
     public CompactionScope(
         CompactedShard shard,
         CompactorOptions options,
-        Func<Task>? giveWay,
+        Func<Task> giveWay,
         Action<CompactionCounts>? onCounted,
         CancellationToken cancellationToken)
     {
@@ -80,6 +81,12 @@ internal sealed class CompactionScope : IDisposable
     public CompactionClaim Claim => _shard.Claim;
 
     public SegmentNames Names => _shard.Names;
+
+    /// <summary>
+    /// For each partition of a planned or running cleaning job, the end (exclusive) of the offsets that the job may
+    /// change. All passes of the shard share this, and only the one whose turn it is may use it.
+    /// </summary>
+    public Dictionary<TopicPartition, long> Reserved => _shard.Reserved;
 
     public CompactorOptions Options { get; }
 
@@ -154,27 +161,44 @@ internal sealed class CompactionScope : IDisposable
     /// The present settings of the topics, for a new plan. While nothing may expire they keep all records, which also
     /// stops urgent work and plans that have begun.
     /// </summary>
-    public Cleanups Cleanups() => new(topicId =>
-        !_shard.CleanupOf(topicId).TryGet(out var rules) ? FSharpValueOption<Cleanup>.ValueNone
-        : MayExpire ? rules
-        : IsRequested ? CleanupModule.withoutRetention(rules)
-        : Options.Disk is { IsShort: true }
-            ? CleanupModule.makingRoom((long)UptimeModule.Grace.TotalMilliseconds, rules)
-        : CleanupModule.keepingAll(rules));
+    public Cleanups Cleanups() => new(topicId => _shard.CleanupOf(topicId).TryGet(out var rules)
+        ? UptimeModule.guarded(Options.Guard(), IsRequested, Options.Disk is { IsShort: true }, rules)
+        : FSharpValueOption<Cleanup>.ValueNone);
 
-    /// <summary>The state without the chunks that expire too soon to be worth rewriting.</summary>
-    public ShardState LastingState() => Options.NoGainWithin > TimeSpan.Zero
-        ? ExpiryPlan.withoutExpiring(Cleanups(), NowMs, (long)Options.NoGainWithin.TotalMilliseconds, State)
-        : State;
+    /// <summary>The state without the chunks of cleaning jobs, whose work a merge would void.</summary>
+    public ShardState UnreservedState() => CompactionPlan.withoutReserved(Reserved, State);
+
+    /// <summary>The unreserved state without the chunks that expire too soon to be worth rewriting.</summary>
+    public ShardState LastingState() => Options.NoGainWithin is { Ticks: > 0 } within
+        ? ExpiryPlan.withoutExpiring(Cleanups(), NowMs, (long)within.TotalMilliseconds, UnreservedState())
+        : UnreservedState();
 
     /// <summary>Lets other duties run, between the parts of a step that may take long.</summary>
-    public Task GiveWayAsync() => _giveWay?.Invoke() ?? Task.CompletedTask;
+    public Task GiveWayAsync() => _giveWay();
 
     /// <summary>Waits for work, but only until other duties should be offered their turn.</summary>
     public async Task WaitBrieflyAsync(Task work)
     {
         await work.WaitAsync(TimeSpan.FromMilliseconds(250), Options.TimeProvider, Token).Settled();
         Token.ThrowIfCancellationRequested();
+    }
+
+    /// <summary>Lets other duties run until some work has ended. Does not throw the work's failure.</summary>
+    public async Task GiveWayUntilAsync(Task work)
+    {
+        try
+        {
+            while (!work.IsCompleted)
+            {
+                await WaitBrieflyAsync(work);
+                await GiveWayAsync();
+            }
+        }
+        finally
+        {
+            // The work may use the memory of the pass, so it must not outlast a failure.
+            await work.Settled();
+        }
     }
 
     /// <summary>Reads a chunk into this memory, or for null into an array of its own.</summary>

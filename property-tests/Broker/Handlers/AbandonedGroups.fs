@@ -130,7 +130,7 @@ let private reads (rig: Rig) =
         do! abandon first "t" 4 [ for number in 0..299 -> $"old-{number}", int64 (701 + number) ]
 
         let! _ =
-            first.Do(fun desk -> desk.Broker.Cluster.Shards[0].Compactor.PassAsync CancellationToken.None)
+            first.Do(fun desk -> desk.Broker.Cluster.Shards[0].Compactor.Maintain CancellationToken.None)
 
         do! first.Stop()
         do! rig.Sleep(seconds 600.0)

@@ -11,6 +11,7 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Administering
 open Tansu.PropertyTests.Handlers.Desk
 
@@ -103,7 +104,7 @@ let private defaults =
                 let start () =
                     task {
                         let shard = desk.Broker.Cluster.Shards[0]
-                        let! _ = shard.Compactor.PassAsync(CancellationToken.None).WaitAsync patience
+                        let! _ = shard.Compactor.Maintain(CancellationToken.None).WaitAsync patience
                         return shard.Partition({ TopicId = TopicId id; Partition = 0 }).LogStartOffset
                     }
 

@@ -11,6 +11,7 @@ open Tansu.Adapters.Stores
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
 
@@ -103,7 +104,7 @@ let private serving =
             let! read = fetch 0L
             Expect.equal read.Responses[0].Partitions[0].ErrorCode ErrorCode.None "from the cache"
             let shard = desk.Broker.Cluster.Shards[0]
-            let! _ = shard.Compactor.PassAsync none
+            let! _ = shard.Compactor.Maintain none
             let! gone = fetch 0L
             Expect.equal gone.Responses[0].Partitions[0].ErrorCode ErrorCode.OffsetOutOfRange "dropped"
             let! next = desk.Produce("topic", [ 0, batchAt CompressionCodec.None 0L 1 100 ])

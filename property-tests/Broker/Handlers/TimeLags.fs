@@ -281,7 +281,7 @@ type private Story(rig: Rig, first: Node, spare: Node, waitsForSearch: bool) =
             | Wait count -> do! wait count
             | Maintain ->
                 let! _ =
-                    node.Do(fun desk -> desk.Broker.Cluster.Shards[0].Compactor.PassAsync CancellationToken.None)
+                    node.Do(fun desk -> desk.Broker.Cluster.Shards[0].Compactor.Maintain CancellationToken.None)
 
                 ()
             | Restart downSeconds ->

@@ -69,6 +69,22 @@ let tests =
             Expect.equal (limits [ "retention.bytes", "5"; "cleanup.policy", "compact,delete" ]) (-1L, 5L, false) "size"
             Expect.equal (limits [ "retention.ms", "600000" ]) (600_000L, -1L, false) "a short retention"
 
+        testCase "a new copy keeps all records, unless an erasure is requested or its disk is short of space"
+        <| fun () ->
+            let rules =
+                Cleanup.ofConfigs (Map [ "cleanup.policy", "compact,delete"; "retention.bytes", "5" ])
+
+            let copy = { settled with IsNewCopy = true }
+
+            let effects guard isRequested isShort =
+                let found = Uptime.guarded guard isRequested isShort rules
+                found.KeptFrom.IsSome, found.Deletes, found.Compacts, found.RetentionMs > 0L
+
+            Expect.equal (effects settled true true) (false, true, true, true) "a settled cluster"
+            Expect.equal (effects copy false false) (true, true, true, true) "a new copy"
+            Expect.equal (effects copy true true) (false, false, true, true) "an erasure"
+            Expect.equal (effects copy false true) (false, true, false, false) "a full disk"
+
         testCase "compaction by key gives way after a second, but not to itself or during merging"
         <| fun () ->
             Expect.isEmpty (picked settled [ Duty.Compaction, 0.9 ]) "within its time"

@@ -116,7 +116,7 @@ type private Topic(random: Random, partitions: int, memoryBytes: int64, limits: 
         let options =
             CompactorOptions(MostRest = TimeSpan.Zero, ClaimLease = TimeSpan.Zero, Limits = limits)
 
-        (compactorWith options kept one).PassAsync(none).WaitAsync patience
+        (compactorWith options kept one).Maintain(none).WaitAsync patience
 
     /// Writes batches to each partition, and merges after each round.
     member this.Fill(rounds: int) : Task =
@@ -147,9 +147,54 @@ type private Topic(random: Random, partitions: int, memoryBytes: int64, limits: 
         let rules = Func<_, _>(fun _ -> ValueSome this.Rules)
 
         Compactor(one.replica, one.reader, one.log, one.blobs, rules, optionsWith memoryBytes, (fun () -> others))
-            .PassAsync(none)
+            .Maintain(none)
             .WaitAsync
             patience
+
+    /// Compacts while another run is always due, which merges pairs of chunks. Batches arrive before the first `busy`
+    /// of those runs, and the job's reads wait for them.
+    member this.CleanBesideRuns(busy: int) =
+        task {
+            let merging = { CompactionLimits.Default with MergeWidth = 2 }
+            let runs, isCleaning = ref 0, AsyncLocal<bool>()
+
+            let released =
+                TaskCompletionSource TaskCreationOptions.RunContinuationsAsynchronously
+
+            let beforeRun () =
+                runs.Value <- runs.Value + 1
+                isCleaning.Value <- runs.Value = 1
+
+                if runs.Value > busy + 1 then
+                    released.TrySetResult() |> ignore
+                elif runs.Value > 1 then
+                    (writeBatch 0).Wait()
+
+            do! this.Merge merging
+
+            let options =
+                CompactorOptions(
+                    MemoryBytes = memoryBytes,
+                    MostRest = TimeSpan.Zero,
+                    ClaimLease = TimeSpan.Zero,
+                    Limits = merging
+                )
+
+            let compactor = compactorWith options this.Rules one
+
+            reads.Before <-
+                fun () ->
+                    if isCleaning.Value then
+                        released.Task
+                    else
+                        Task.CompletedTask
+
+            let! counts = compactor.Maintain(TimeSpan.Zero, beforeRun, none).WaitAsync patience
+            return counts
+        }
+
+    member _.CleanedTo =
+        (Shard.partition (partition 0) one.replica.Current.State).CleanedToOffset
 
     member _.StoredBytes =
         one.replica.Current.State.Partitions.Values |> Seq.sumBy Partition.sizeBytes
@@ -286,6 +331,18 @@ let private disturbances = [
                 Expect.isGreaterThan peer.Counts.ObjectsWritten 0L "the peer has worked"
                 do! topic.ExpectUnchanged()
             })
+
+    testCaseTask "runs inside a long job merge new chunks, and leave those of the job alone" (fun () ->
+        task {
+            let topic = Topic(Random 7, 1, 1L <<< 20, unmerged)
+            do! topic.Fill 1
+            let stored = topic.StoredBytes
+            let! counts = topic.CleanBesideRuns 4
+            Expect.isGreaterThanOrEqual counts.Passes 5L "runs with work"
+            Expect.equal counts.PartitionsCleaned 1L "jobs that have committed"
+            Expect.equal topic.CleanedTo 10L "the first job has reached its end, and no other was needed"
+            Expect.isGreaterThan counts.ReadBytes stored "the runs have merged"
+        })
 
     testCaseTask "a job commits although its chunks have moved into pages" (fun () ->
         task {

@@ -41,7 +41,7 @@ let compactor cleanup one =
     compactorWith (CompactorOptions(Grace = TimeSpan.Zero)) cleanup one
 
 let private pass (compactor: Compactor) =
-    compactor.PassAsync(CancellationToken.None).WaitAsync patience
+    compactor.Maintain(CancellationToken.None).WaitAsync patience
 
 let private stateOf (one: Member) key =
     Shard.partition key one.replica.Current.State
@@ -210,8 +210,8 @@ let private merging =
                     let second = compactorWith greedy kept two
 
                     let passes = [
-                        first.PassAsync CancellationToken.None
-                        second.PassAsync CancellationToken.None
+                        first.Maintain CancellationToken.None
+                        second.Maintain CancellationToken.None
                     ]
 
                     let! _ = (Task.WhenAll passes).WaitAsync patience
@@ -255,8 +255,11 @@ type private JobsOfSeconds() =
     override _.GetTimestamp() = Interlocked.Increment &now
 
     override this.CreateTimer(callback, state, dueTime, _) =
-        this.Rests.Add dueTime
-        TimeProvider.System.CreateTimer(callback, state, TimeSpan.Zero, Timeout.InfiniteTimeSpan)
+        if dueTime = Timeout.InfiniteTimeSpan then
+            TimeProvider.System.CreateTimer(ignore, null, dueTime, dueTime)
+        else
+            this.Rests.Add dueTime
+            TimeProvider.System.CreateTimer(callback, state, TimeSpan.Zero, Timeout.InfiniteTimeSpan)
 
 let private resting =
     testList "rests" [

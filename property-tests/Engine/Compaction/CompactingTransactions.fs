@@ -12,6 +12,7 @@ open Tansu.Engine.Compaction
 open Tansu.Engine.Transactions
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Replica.Rig
 
 let private writeValue (value: Nullable<ReadOnlyMemory<byte>>) (one: Member) (key: byte) sequence transaction =
@@ -83,7 +84,7 @@ let tests =
                     let compactor =
                         Compactor(one.replica, one.reader, one.log, one.blobs, (fun _ -> ValueSome rules), options)
 
-                    compactor.PassAsync CancellationToken.None :> Task
+                    compactor.Maintain CancellationToken.None :> Task
 
                 // Each chunk gets a committed record and an aborted one.
                 for number in 1..10 do
@@ -152,17 +153,17 @@ let tests =
                     CompactorOptions(ErasePeriod = TimeSpan.Zero, ClaimLease = TimeSpan.Zero)
 
                 let! counts =
-                    (Compacting.compactorWith options rules one).PassAsync(CancellationToken.None).WaitAsync patience
+                    (Compacting.compactorWith options rules one).Maintain(CancellationToken.None).WaitAsync patience
 
                 let! left = offsets one
                 Expect.equal (counts.PartitionsCleaned, left) (1L, [ 0L .. 4L ]) "an erasure leaves the active segment"
-                let! _ = compactor.PassAsync(CancellationToken.None).WaitAsync patience
+                let! _ = compactor.Maintain(CancellationToken.None).WaitAsync patience
                 let! left = offsets one
                 // The segment also holds records of an open transaction, so none of its records is removed yet.
                 Expect.contains left 0L "the committed one"
                 Expect.contains left 4L "the undecided one"
                 let! _ = ended 3 true
-                let! _ = compactor.PassAsync(CancellationToken.None).WaitAsync patience
+                let! _ = compactor.Maintain(CancellationToken.None).WaitAsync patience
                 let! left = offsets one
                 Expect.equal left [ 4L; 5L ] "the newest committed one, and the marker that is the partition's end"
 

@@ -507,7 +507,7 @@ let writePaged (scene: Scene) (write: int -> Task<unit>) =
 
         for number in 0..4 do
             do! write number
-            let! _ = compactor.PassAsync none
+            let! _ = compactor.Maintain none
             ()
     }
 

@@ -27,7 +27,7 @@ let tests =
             let expectObjectsAfter (wait: TimeSpan) (count: int) message =
                 task {
                     time.Now <- time.Now + wait
-                    let! _ = compactor.PassAsync none
+                    let! _ = compactor.Maintain none
                     let! names = namesOf one.blobs ""
                     Expect.hasLength names count message
                 }

@@ -20,7 +20,7 @@ open Tansu.PropertyTests.Waiting
 let private none = CancellationToken.None
 
 let private pass (compactor: Compactor) =
-    compactor.PassAsync(none).WaitAsync patience
+    compactor.Maintain(none).WaitAsync patience
 
 /// Without time to rest, each job after the first is in a hurry. A job has room for one batch of `fill`.
 let private hurried memory =

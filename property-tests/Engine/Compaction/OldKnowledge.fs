@@ -11,6 +11,7 @@ open Tansu.Lake.Storage
 open Tansu.Engine.Restoring
 open Tansu.Adapters.Stores
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Lake
 open Tansu.PropertyTests.Replica
 open Tansu.PropertyTests.Replica.ScriptedLog
@@ -71,7 +72,7 @@ type private Pair(level: int, ?snapshotEvery: int) =
         world.Clock.Ticks <- false
 
     member this.Pass() =
-        this.Work(fun () -> this.Shard.Compactor.PassAsync none)
+        this.Work(fun () -> this.Shard.Compactor.Maintain none)
 
     /// Makes a change that the sleeper does not hear of.
     member _.Change(command: CatalogCommand) =

@@ -118,7 +118,7 @@ type private Scene(?level: int) =
     member _.Listed = listed
     member _.Blobs = stored
     member _.NewCompactor() = compactor ()
-    member _.Pass() = wait (first.PassAsync none) |> ignore
+    member _.Pass() = wait (first.Maintain none) |> ignore
 
     member _.Submit command =
         wait (replica.SubmitAsync(command, Payload.None, patience)) |> ignore
@@ -246,7 +246,7 @@ let private randomHistory seed =
         scene.Write(partition number, [ "beside" ])
 
         others
-        |> List.map (fun other -> Task.Run<CompactionCounts>(fun () -> other.PassAsync none))
+        |> List.map (fun other -> Task.Run<CompactionCounts>(fun () -> other.Maintain none))
         |> Task.WhenAll
         |> wait
         |> ignore

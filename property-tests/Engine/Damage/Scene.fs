@@ -12,6 +12,7 @@ open Tansu.Engine.Reading
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Damage.Places
 open Tansu.PropertyTests.Replica
 open Tansu.PropertyTests.Replica.Rig
@@ -111,7 +112,7 @@ let fill (place: Place) =
                 do! append cluster offset
 
                 if offset = 16L || offset = 34L then
-                    let! _ = compactor.PassAsync none
+                    let! _ = compactor.Maintain none
                     do! shard.Replica.LastSave
                     shard.Replica.WantSnapshot()
 

@@ -9,6 +9,7 @@ open Tansu.Engine
 open Tansu.Engine.Compaction
 open Tansu.Adapters.Stores
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Damage.Places
 open Tansu.PropertyTests.Damage.Scene
 open Tansu.PropertyTests.Replica
@@ -37,7 +38,7 @@ let private passes shelving count (store: IStore) (cluster: Cluster) (before: in
 
         for number in 0 .. count - 1 do
             do! before number
-            let! _ = compactor.PassAsync none
+            let! _ = compactor.Maintain none
             do! Task.Delay 2
 
         return List.ofSeq notices

@@ -133,7 +133,7 @@ let private expected (one: Member) =
 
 let private merge (limits: CompactionLimits) one =
     (Compacting.compactorWith (CompactorOptions(Limits = limits, MostRest = TimeSpan.Zero)) Compacting.kept one)
-        .PassAsync
+        .Maintain
         none
 
 /// Limits with which every chunk has one batch, and nearly all chunks are in index pages.

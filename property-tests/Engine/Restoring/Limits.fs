@@ -9,6 +9,7 @@ open Expecto
 open Tansu.Engine.Restoring
 open Tansu.Adapters.Stores
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Restoring.World
 open Tansu.PropertyTests.Stores.Helpers
 open Tansu.PropertyTests.Waiting
@@ -150,11 +151,11 @@ let private keeping = [
             )
 
         world.Clock.Pass 200_000L
-        wait (compactor.PassAsync none) |> ignore
+        wait (compactor.Maintain none) |> ignore
         Expect.isLessThan shard.Replica.Current.State.Garbage.Count 20 "the state is small"
         broker.Restore("orders", "orders", None) |> ignore
         world.Clock.Pass(2L * weekMs)
-        wait (compactor.PassAsync none) |> ignore
+        wait (compactor.Maintain none) |> ignore
         Expect.equal (count broker "orders") (12 + total) "the restored topic keeps its objects"
         Expect.isGreaterThanOrEqual garbage.Length total "which had been garbage")
 

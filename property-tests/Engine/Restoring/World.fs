@@ -16,6 +16,7 @@ open Tansu.Engine.Standby
 open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Replica
 open Tansu.PropertyTests.Stores.Helpers
@@ -356,7 +357,7 @@ type Broker
 
         for compactor, _ in compactors.Value do
             compactor.OnSkipped()
-            wait (compactor.PassAsync none) |> ignore
+            wait (compactor.Maintain none) |> ignore
 
         settle ()
 

@@ -10,6 +10,7 @@ open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.Engine
 open Tansu.Log
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Domain
 open Tansu.PropertyTests.Handlers.Desk
@@ -99,7 +100,7 @@ let private ordered name (level: int) (hasTwoBrokers: bool) =
             clock.Pass 3_600_000L
 
             let! _ =
-                one.Broker.Cluster.Shards[0].Compactor.PassAsync Threading.CancellationToken.None
+                one.Broker.Cluster.Shards[0].Compactor.Maintain Threading.CancellationToken.None
 
             Expect.exists (one.Partition("t", 0)).Chunks _.Source.IsSegment "merged"
             use! cold = start space level clock
