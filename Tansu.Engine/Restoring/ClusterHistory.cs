@@ -80,7 +80,8 @@ public sealed class ClusterHistory
         foreach (var shard in _shards.All)
         {
             var log = await _past.ShardAsync(shard.Index, cancellationToken);
-            bytes += await HistoryCost.EstimateAsync(log, shard.Replica.Current, _store.Blobs, cancellationToken);
+            bytes += await HistoryCost.EstimateAsync(
+                log, shard.Replica.Current, _store.Blobs, _options.TimeProvider, cancellationToken);
         }
 
         var catalog = _catalog.State;

@@ -1,5 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Engine.Compaction;
 using Tansu.Log;
 
 namespace Tansu.Engine.Restoring;
@@ -12,11 +13,16 @@ internal static class HistoryCost
 {
     private const int SampledEntries = 32;
     private const int ListedObjects = 4000;
+    private const long RecentMs = 3_600_000;
+
+    /// <summary>A versioned bucket lists its oldest objects slowly. After this time, recent ones are the sample.</summary>
+    private static readonly TimeSpan ListTimeout = TimeSpan.FromSeconds(2);
 
     public static async Task<long> EstimateAsync(
         PastLog<ShardState, ShardEvent> log,
         Published<ShardState> latest,
         IBlobStore blobs,
+        TimeProvider clock,
         CancellationToken cancellationToken)
     {
         var (first, _) = await log.FindOldestAsync(latest, cancellationToken);
@@ -26,7 +32,7 @@ internal static class HistoryCost
             Enumerable.Range(0, samples).Select(index => SizeAsync(first + (count * index / samples))));
         return (samples == 0 ? 0 : sizes.Sum() * count / samples)
             + (await log.ListAsync(cancellationToken)).Sum(static checkpoint => checkpoint.Length)
-            + await OfGarbageAsync(log.Log.Name, latest.State, blobs, cancellationToken);
+            + await OfGarbageAsync(log.Log.Name, latest, blobs, clock, cancellationToken);
 
         async Task<long> SizeAsync(long number)
         {
@@ -43,14 +49,31 @@ internal static class HistoryCost
     }
 
     private static async Task<long> OfGarbageAsync(
-        string logName, ShardState state, IBlobStore blobs, CancellationToken cancellationToken)
+        string logName, Published<ShardState> latest, IBlobStore blobs, TimeProvider clock, CancellationToken token)
     {
+        var state = latest.State;
         var (_, count) = ShelvingPlan.objectCounts(state);
-        var listed = count == 0
-            ? []
-            : await blobs.ListAsync(DataObjectName.Prefix(logName), cancellationToken)
+        if (count == 0)
+        {
+            return 0;
+        }
+
+        using var late = new CancellationTokenSource(ListTimeout, clock);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, token);
+        List<BlobInfo> listed;
+        try
+        {
+            listed = await blobs.ListAsync(DataObjectName.Prefix(logName), either.Token)
                 .Take(ListedObjects)
-                .ToListAsync(cancellationToken);
+                .ToListAsync(either.Token);
+        }
+        catch (OperationCanceledException) when (!token.IsCancellationRequested)
+        {
+            listed = await ObjectListing.ListAsync(blobs, logName, latest.TimeMs - RecentMs, latest.TimeMs + 1, token)
+                .Take(ListedObjects)
+                .ToListAsync(token);
+        }
+
         var known = listed.FindAll(one => state.Garbage.ContainsKey(one.Name));
         var others = listed.Count == 0 ? 0 : (count - known.Count) * listed.Average(static one => one.Length);
         return known.Sum(static one => one.Length) + (long)others;
