@@ -18,6 +18,9 @@ internal sealed class SequenceStream(ReadOnlySequence<byte> content) : Stream
     /// <summary>The stream's whole content.</summary>
     public ReadOnlySequence<byte> Content => _content;
 
+    /// <summary>The request for which reading counts as progress; null for none.</summary>
+    public Transfer? Upload { get; set; }
+
     public override bool CanRead => true;
 
     public override bool CanSeek => true;
@@ -40,6 +43,7 @@ internal sealed class SequenceStream(ReadOnlySequence<byte> content) : Stream
             var count = (int)Math.Min(buffer.Length, _length - _position);
             _content.Slice(_position, count).CopyTo(buffer);
             _position += count;
+            Upload?.Report(count);
             return count;
         }
     }

@@ -66,7 +66,7 @@ public sealed record StoreOptions
 
     /// <summary>
     /// Stores behind a network: the time limit of a request, to which the time for its bytes is added; 10 s by default.
-    /// S3 and Azure never time out a request that has made progress within this time.
+    /// A request that has made progress within this time never times out.
     /// </summary>
     public TimeSpan RequestTimeout { get; init; } = TimeSpan.FromSeconds(10);
 

@@ -53,7 +53,7 @@ internal sealed class RecordAccess(
     public bool MayLogRefusal() => Refusals.MayWrite();
 
     /// <inheritdoc cref="Cluster.ProduceWindow"/>
-    public TransferWindow? ProduceWindow => Cluster.ProduceWindow;
+    public ProduceWindow? ProduceWindow => Cluster.ProduceWindow;
 
     public FetchPace FetchPace => field ??= new(Cluster.Cache.Ahead.CapacityBytes, TimeProvider);
 

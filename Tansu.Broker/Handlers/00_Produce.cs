@@ -54,16 +54,16 @@ internal sealed class ProduceHandler(
             return new(Answer(context, request, RefuseAsTooLarge(context, request)));
         }
 
-        return recordAccess.ProduceWindow is { } window
-            ? ProduceWithinAsync(window, context, request)
+        return recordAccess.ProduceWindow?.Enter(context.Length, context.Connection.WaitsForDataStore) is { } slot
+            ? ProduceWithinAsync(slot, context, request)
             : ProduceAsync(context, request, Task.CompletedTask);
     }
 
     /// <summary>Applies backpressure, so that a slow link carries only records that can commit in time.</summary>
     private async ValueTask<ProduceResponse?> ProduceWithinAsync(
-        TransferWindow window, RequestContext context, ProduceRequest request)
+        TransferWindow.Slot entered, RequestContext context, ProduceRequest request)
     {
-        using var slot = window.Enter(context.Length, TransferPriority.Client);
+        using var slot = entered;
         var response = await ProduceAsync(context, request, slot.Admitted);
         var error = response is null ? null : FirstError(response);
         if (error is null)
@@ -167,7 +167,7 @@ internal sealed class ProduceHandler(
     private ProduceResponse? RejectAsOverloaded(RequestContext context, ProduceRequest request)
     {
         const string Reason =
-            "The produce rate exceeds the available bandwidth to object storage, or the store is not responding. "
+            "The produce rate exceeds the available bandwidth to storage, or the store is not responding. "
             + "Check `tansu cluster` for an outage. Otherwise reduce the rate, enable compression, or add bandwidth.";
         context.Connection.Commands.Break();
         if (recordAccess.MayLog("produce requests that timed out before their upload"))

@@ -65,7 +65,7 @@ public sealed class Cluster : IAsyncDisposable
         (Waiters, Cache) = (logs.ShardOpener.Waiters, logs.ShardOpener.Cache);
         (StateBudget, Peers) = (logs.ReplicaOptions.StateBudget, logs.ReplicaOptions.Peers);
         (MaxCatalogAge, NodeLeaseTime) = (store.Limits.MaxCatalogAge, options.LeaseIn(store));
-        ProduceWindow = logs.ReplicaOptions.CreateProduceWindow();
+        ProduceWindow = ProduceWindow.For(logs.ReplicaOptions);
         _runner = new JobRunner(options);
         var claimLease = ShardOpener.ClaimLease(options.PassInterval);
         _calendar = new(identity.CreatedAtMs, options.PassInterval, claimLease, options.ErasePeriod);
@@ -236,8 +236,8 @@ public sealed class Cluster : IAsyncDisposable
     /// </summary>
     public TimeSpan MaxCatalogAge { get; }
 
-    /// <summary>Limits the bytes of produce requests in flight to an object store; null for other stores.</summary>
-    public TransferWindow? ProduceWindow { get; }
+    /// <summary>Limits the bytes of produce requests in flight to a remote store; null for a local one.</summary>
+    public ProduceWindow? ProduceWindow { get; }
 
     /// <summary>Wakes fetches that wait for partitions to grow (long polls).</summary>
     public PartitionWaiters Waiters { get; }

@@ -77,6 +77,7 @@ internal static class ClusterOpener
             CommitInterval = options.CommitInterval ?? store.Limits.DefaultCommitInterval,
             InlinePayloadBytes = Math.Min(store.Limits.InlinePayloadBytes, maxBytes),
             DataObjectBytes = Math.Min(store.Limits.DataObjectBytes, maxBytes),
+            EntryBacklog = store.Limits.EntryBacklog,
             ShardCount = () => identity.ShardCount + (known?.Current.State.AddedShards ?? 0),
             MaxHeadBytes = options.MaxHeadBytes,
             MaxBatchesPerEntry = options.MaxBatchesPerEntry,

@@ -164,6 +164,9 @@ internal sealed class ShardOpener(
             ClaimLease = ClaimLease(options.PassInterval),
             UrgentClaimLease = store.Limits.IsShared ? ClaimLease(TimeSpan.Zero) : TimeSpan.Zero,
             IsUrgent = () => replicaOptions.StateBudget.IsIndexLarge,
+            SlowWrites = () => store is { Limits.EntryBacklog: not null, Data: null }
+                ? replicaOptions.EntrySize.SlowWrites
+                : 0,
             Guard = () => Clock.Guard,
             OnProgress = options.OnCompacted,
             StoreClock = options.StoreClock,

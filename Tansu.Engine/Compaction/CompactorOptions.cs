@@ -83,6 +83,9 @@ public sealed record CompactorOptions
     /// <summary>Whether the index takes so much memory that compaction goes before producers.</summary>
     public Func<bool> IsUrgent { get; init; } = static () => false;
 
+    /// <summary>Returns a count that grows while producers saturate the database that takes the segments.</summary>
+    public Func<long> SlowWrites { get; init; } = static () => 0;
+
     /// <summary>
     /// Replaces <see cref="ClaimLease"/> while compaction is urgent: the other broker may be dead, or have more memory.
     /// </summary>

@@ -3,16 +3,37 @@ using Tansu.Domain.Writers;
 namespace Tansu.Log;
 
 /// <summary>
-/// Adapts the payload of entries to the speed of an object store. Larger payloads become data objects, which do not
-/// hold up the log. All replicas of one broker share the object. Safe to use from any thread.
+/// Adapts the payload of entries to the speed of a remote store, so that no entry holds up the log for long. All
+/// replicas of one broker share the object. Safe to use from any thread.
 /// </summary>
 internal sealed class EntrySize
 {
+    /// <summary>A smaller write says nothing about the bandwidth.</summary>
+    private const int LargeBytes = 256 * 1024;
+
+    private static readonly TimeSpan SlowTime = TimeSpan.FromMilliseconds(250);
+
     private volatile int _maxBytes = int.MaxValue;
+    private volatile int _databaseBytes = int.MaxValue;
+    private long _slowWrites;
 
     /// <summary>The payload that the store has lately taken in good time, in bytes.</summary>
     public int MaxBytes => _maxBytes;
 
+    /// <summary>Half a second's worth at the speed of the last large write, and enough for a large one.</summary>
+    public int DatabaseBytes => _databaseBytes;
+
+    /// <summary>The count of large and slow writes, which grows while producers saturate a database.</summary>
+    public long SlowWrites => Interlocked.Read(ref _slowWrites);
+
     /// <summary>Notes an append or an upload that has succeeded.</summary>
-    public void Note(long bytes, TimeSpan took) => _maxBytes = RecordShares.entryBytes(_maxBytes, bytes, took);
+    public void Note(long bytes, TimeSpan took)
+    {
+        _maxBytes = RecordShares.entryBytes(_maxBytes, bytes, took);
+        if (bytes >= LargeBytes)
+        {
+            _databaseBytes = (int)Math.Clamp(bytes / took.TotalSeconds / 2, 2 * LargeBytes, int.MaxValue);
+            Interlocked.Add(ref _slowWrites, took >= SlowTime ? 1 : 0);
+        }
+    }
 }

@@ -27,6 +27,9 @@ public sealed record ReplicaOptions
     /// </summary>
     public int DataObjectBytes { get; init; }
 
+    /// <inheritdoc cref="StoreLimits.EntryBacklog"/>
+    public TimeSpan? EntryBacklog { get; init; }
+
     /// <summary>The place of the data objects that bypass the log store; null without a data store.</summary>
     public IBlobStore? BypassBlobs { get; init; }
 
@@ -248,11 +251,4 @@ public sealed record ReplicaOptions
 
     /// <summary>Makes the waits between the attempts of one request.</summary>
     internal Backoff Backoff(TimeSpan longest) => new(FirstBackoff, longest, TimeProvider, Random);
-
-    /// <summary>
-    /// Creates the window for produce requests, if the log is in an object store. Admitted requests should commit
-    /// within a quarter of the producers' default timeout.
-    /// </summary>
-    internal TransferWindow? CreateProduceWindow() =>
-        DataObjectBytes > 0 ? new(TimeSpan.FromSeconds(7) + (2 * CommitInterval), initialBytes: 0, TimeProvider) : null;
 }

@@ -166,7 +166,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         }
 
         _awaited = 0;
-        return new(options.InlinePayloadBytes, options.InlinePayloadBytes, LetsLargePass: !PacksTogether);
+        return new(EntryBytes(), options.InlinePayloadBytes, LetsLargePass: !PacksTogether);
     }
 
     /// <summary>
@@ -228,6 +228,22 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         Invariant.Require(pending.Queue is not null, "a payload changes only while its command is in the queue");
         Invariant.Require(_looseBytes >= 0, "a payload leaves the count of loose bytes once");
         pending.Payload = Payload.None;
+    }
+
+    /// <summary>
+    /// The payload of the next entry. A slow database gets half a second's worth, since peers fence a writer that is
+    /// silent for two. The first payload always fits.
+    /// </summary>
+    private long EntryBytes()
+    {
+        var bytes = options.EntrySize.DatabaseBytes;
+        if (bytes >= options.InlinePayloadBytes || options is not { EntryBacklog: not null, Peers.Linked.Count: > 0 })
+        {
+            return options.InlinePayloadBytes;
+        }
+
+        var first = waiting.Find(static one => one is { DataObject: null, IsGathered: false, Payload.Length: > 0 });
+        return Math.Max(bytes, first?.Payload.Length ?? 0);
     }
 
     private void Count(PendingCommand<TCommand, TReply> pending, long bytes)

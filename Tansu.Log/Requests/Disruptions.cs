@@ -98,7 +98,8 @@ public sealed class Disruptions : IDisposable
 
         // A lost update of an average does no harm.
         var usualMs = new long[StoreMeasures.Kinds.Length];
-        store?.OnEnded = (kind, took) =>
+        var largeWrites = new WriteSpeed();
+        store?.OnEnded = (kind, bytes, took) =>
         {
             if (took is not null && storeClock?.StoreTime is { } storeTime)
             {
@@ -110,14 +111,21 @@ public sealed class Disruptions : IDisposable
                 return;
             }
 
+            // No client waits for a merged segment, which may take long on a slow link.
+            if (kind is StoreRequestKind.PutObject && took is not null && BackgroundTraffic.IsCurrent)
+            {
+                return;
+            }
+
             ref var usual = ref usualMs[(int)kind];
             var tookMs = (long?)took?.TotalMilliseconds;
-            if (tookMs is null || Staleness.isHang(usual, tookMs.Value))
+            if (tookMs is null || Staleness.isHang(Math.Max(usual, largeWrites.ExpectedMs(bytes)), tookMs.Value))
             {
                 Raise(ref _disruptedAtMs, NowMs());
             }
 
             usual = Staleness.usualAfter(usual, tookMs ?? usual);
+            largeWrites.Note(bytes, tookMs ?? 0);
         };
     }
 
@@ -162,6 +170,27 @@ public sealed class Disruptions : IDisposable
         lock (_lock)
         {
             Volatile.Write(ref atMs, Math.Max(atMs, toMs));
+        }
+    }
+
+    /// <summary>The better speed of the last two large writes, on which one hang has no effect.</summary>
+    private sealed class WriteSpeed
+    {
+        private const int LargeBytes = 256 * 1024;
+
+        private double _lastMsPerByte;
+        private double _msPerByte;
+
+        public long ExpectedMs(long bytes) => (long)(bytes * _msPerByte);
+
+        public void Note(long bytes, long tookMs)
+        {
+            if (bytes >= LargeBytes)
+            {
+                var msPerByte = (double)tookMs / bytes;
+                _msPerByte = Math.Min(msPerByte, _lastMsPerByte);
+                _lastMsPerByte = msPerByte;
+            }
         }
     }
 

@@ -35,8 +35,8 @@ public sealed class StoreMeasures(TimeProvider clock)
     /// <summary>Follow the reads and the writes of entries and objects.</summary>
     internal (IRequestWatch? Reads, IRequestWatch? Writes) Watches { get; set; }
 
-    /// <summary>Receives the duration of each request, or null for a failure, before its caller continues.</summary>
-    internal Action<StoreRequestKind, TimeSpan?>? OnEnded { get; set; }
+    /// <summary>Receives each request's bytes and duration, or null for a failure, before its caller continues.</summary>
+    internal Action<StoreRequestKind, long, TimeSpan?>? OnEnded { get; set; }
 
     /// <summary>All kinds of requests.</summary>
     public static ReadOnlySpan<StoreRequestKind> Kinds =>
@@ -166,7 +166,7 @@ public sealed class StoreMeasures(TimeProvider clock)
         var took = clock.GetElapsedTime(begun);
         _kinds[(int)kind].Add(took, bytes);
         OutcomesOf(kind)?.OnSucceeded(begun);
-        OnEnded?.Invoke(kind, took);
+        OnEnded?.Invoke(kind, bytes, took);
         Outage?.Succeeded(HasRecovered);
         WatchOf(kind)?.OnAnswered(took, bytes);
     }
@@ -203,7 +203,7 @@ public sealed class StoreMeasures(TimeProvider clock)
 
     private void OnUnavailable(StoreRequestKind kind, long begun)
     {
-        OnEnded?.Invoke(kind, null);
+        OnEnded?.Invoke(kind, 0, null);
         Outage?.Failed(begun);
     }
 }

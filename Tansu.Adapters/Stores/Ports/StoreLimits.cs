@@ -26,6 +26,12 @@ public sealed record StoreLimits(int InlinePayloadBytes, TimeSpan DefaultCommitI
     /// </remarks>
     public int DataObjectBytes { get; init; }
 
+    /// <summary>
+    /// The time in which a store without <see cref="DataObjectBytes"/> should commit all admitted produce requests.
+    /// Other commands queue after those. Null for a local store, which admits all requests.
+    /// </summary>
+    public TimeSpan? EntryBacklog { get; init; }
+
     /// <summary>Payloads from this length on go to a data store at once: their bytes outlast any round trip.</summary>
     public int LargePayloadBytes { get; init; } = 4 * 1024 * 1024;
 

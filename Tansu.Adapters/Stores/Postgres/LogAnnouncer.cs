@@ -114,8 +114,7 @@ internal sealed class LogAnnouncer : IAsyncDisposable
 
                     var names = Take();
                     await _connections.RunAsync(
-                        "Notifying other brokers of appends",
-                        0,
+                        new("Notifying other brokers of appends"),
                         (connection, token) => SendAsync(connection, names, token),
                         _stopping.Token).ConfigureAwait(false);
                     hasNotified = false;

@@ -56,8 +56,7 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
         cancellationToken.ThrowIfCancellationRequested();
         using var bytes = new SequenceStream(content);
         await connections.RunAsync(
-            $"Storing object {name}",
-            checked((int)content.Length),
+            new($"Storing object {name}", content.Length, IsUpload: true),
             (connection, token) => Guarded(connection, Put, Parameter(name), Parameter(bytes)).RunAsync(token),
             cancellationToken).ConfigureAwait(false);
         if (DataObjectName.TimeOf(name) > 0)
@@ -71,8 +70,7 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
         StoreNames.CheckBlob(name);
         ArgumentOutOfRangeException.ThrowIfNegative(position);
         var length = await connections.ReadAsync(
-            $"Reading object {name}",
-            destination.Length,
+            new($"Reading object {name}", destination.Length),
             (connection, token) => PostgresEventLog.ReadRangeAsync(
                 Guarded(
                     connection,
@@ -102,8 +100,7 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
         foreach (var some in names.Chunk(NamesAtOnce))
         {
             await connections.RunAsync(
-                "Deleting objects",
-                0,
+                new("Deleting objects"),
                 (connection, token) => Guarded(connection, Delete, Parameter(string.Join(',', some))).RunAsync(token),
                 cancellationToken).ConfigureAwait(false);
         }
@@ -124,8 +121,7 @@ internal sealed class PostgresBlobs(PostgresConnections connections) : IBlobStor
         {
             var start = from;
             var page = await connections.RunAsync(
-                "Listing objects",
-                0,
+                new("Listing objects"),
                 (connection, token) => ListAsync(
                     Guarded(connection, List, Parameter(start), Parameter(prefix + Highest), Parameter(PageSize)),
                     token),

@@ -93,6 +93,7 @@ internal static class PostgresCommands
     public static NpgsqlParameter Parameter(SequenceStream value)
     {
         value.Position = 0;
+        value.Upload = Transfer.Current;
         return new NpgsqlParameter<Stream> { TypedValue = value, NpgsqlDbType = NpgsqlDbType.Bytea };
     }
 
@@ -107,8 +108,31 @@ internal static class PostgresCommands
         var stream = await row.GetStreamAsync(column, cancellationToken).ConfigureAwait(false);
         await using (stream.ConfigureAwait(false))
         {
-            return await stream.ReadAtLeastAsync(destination, destination.Length, throwOnEndOfStream: false, cancellationToken)
-                .ConfigureAwait(false) == destination.Length;
+            return await FillAsync(stream, destination, cancellationToken).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Reads a column of the current row. With sequential access, each part counts as progress.</summary>
+    public static async ValueTask<byte[]> ReadBytesAsync(
+        this NpgsqlDataReader row, int column, CancellationToken cancellationToken)
+    {
+        var stream = await row.GetStreamAsync(column, cancellationToken).ConfigureAwait(false);
+        await using (stream.ConfigureAwait(false))
+        {
+            var bytes = new byte[stream.Length];
+            await FillAsync(stream, bytes, cancellationToken).ConfigureAwait(false);
+            return bytes;
+        }
+    }
+
+    private static async ValueTask<bool> FillAsync(Stream column, Memory<byte> rest, CancellationToken token)
+    {
+        while (!rest.IsEmpty && await column.ReadAsync(rest, token).ConfigureAwait(false) is > 0 and var count)
+        {
+            Transfer.Current?.Report(count);
+            rest = rest[count..];
+        }
+
+        return rest.IsEmpty;
     }
 }

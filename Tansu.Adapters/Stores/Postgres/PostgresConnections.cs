@@ -6,10 +6,13 @@ namespace Tansu.Adapters.Stores;
 /// The connections of one store, all to the same server. Of several servers, the store uses the one that accepts
 /// writes.
 /// </summary>
-/// <remarks>Each piece of work has a time limit. Errors become the exceptions of <see cref="IStore"/>.</remarks>
+/// <remarks>
+/// All work goes through <see cref="StoreTransport"/>. Errors become the exceptions of <see cref="IStore"/>.
+/// </remarks>
 internal sealed class PostgresConnections : IAsyncDisposable
 {
-    private const double BytesPerSecond = 1024 * 1024;
+    /// <summary>The <see cref="TransferRequest.ServerTime"/> of a statement that may visit a gigabyte.</summary>
+    public static readonly TimeSpan LongWork = TimeSpan.FromMinutes(1);
 
     /// <summary>Shorter than the time after which NATs drop idle connections.</summary>
     private static readonly TimeSpan MaxIdle = TimeSpan.FromMinutes(2);
@@ -17,7 +20,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
     private readonly PostgresSettings _settings;
     private readonly Action<string>? _notice;
     private readonly ReadGate _reads;
-    private readonly PostgresDropWatch _drops = new();
+    private readonly StoreTransport _transport;
+    private readonly StoreRetries _retries;
     private readonly Lock _gate = new();
     private readonly TaskCompletionSource _idle = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
@@ -30,16 +34,18 @@ internal sealed class PostgresConnections : IAsyncDisposable
     private int _running;
     private bool _closing;
 
-    public PostgresConnections(PostgresSettings settings, PostgresFound found, TimeSpan requestTimeout, Action<string>? notice)
+    public PostgresConnections(PostgresSettings settings, PostgresFound found, StoreOptions options)
     {
         _settings = settings;
-        _notice = notice;
-        RequestTimeout = requestTimeout;
+        _notice = options.OnNotice;
+        RequestTimeout = options.RequestTimeout;
         Description = settings.Description;
-        Quota = new PostgresQuota(settings, notice);
+        Quota = new PostgresQuota(settings, _notice);
         Server = new PostgresServer(settings, found, OnOpenedAsync, Quota);
         _servers.Add(Server);
-        _reads = new ReadGate(1, requestTimeout, TimeProvider.System);
+        _reads = new ReadGate(1, RequestTimeout, TimeProvider.System);
+        _transport = new StoreTransport(RequestTimeout, TimeProvider.System);
+        _retries = new StoreRetries(options with { TimeProvider = TimeProvider.System }, Random.Shared);
         _resizing = ResizeAsync();
     }
 
@@ -64,13 +70,16 @@ internal sealed class PostgresConnections : IAsyncDisposable
         }
     }
 
+    /// <summary>Reports the publications that are created while the store is open; null to report none.</summary>
+    public required PostgresPublications? Publications { get; init; }
+
     /// <summary>The store's share of the server's connections.</summary>
     public PostgresQuota Quota { get; }
 
     /// <summary>Provides the conditions with which statements detect a failover.</summary>
     public required PostgresGuard Guard { get; init; }
 
-    /// <summary>The time limit of a request, to which the time for its bytes is added.</summary>
+    /// <summary>The longest time for which a request may make no progress.</summary>
     public TimeSpan RequestTimeout { get; }
 
     /// <summary>Kind and place of the store, without secrets.</summary>
@@ -82,14 +91,57 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// </summary>
     public bool IsInDoubt => Volatile.Read(ref _failuresBeforeFind) != Volatile.Read(ref _failures);
 
-    /// <summary>
-    /// Begins a piece of work. The caller disposes the result when no part of the work is under way any more.
-    /// </summary>
-    /// <param name="bytes">The number of bytes to transfer. Each MiB adds a second to the time limit.</param>
-    /// <param name="cancellationToken">The caller's token.</param>
+    /// <summary>Runs a piece of work that may be abandoned at any point, and repeats it after isolated failures.</summary>
+    /// <param name="request">The work's size and direction. Its key describes the work in error messages.</param>
+    /// <param name="run">The work, which gets a connection from the pool.</param>
+    /// <param name="cancellationToken">Abandons the work.</param>
     /// <exception cref="ObjectDisposedException">The store has been disposed.</exception>
-    /// <exception cref="OperationCanceledException">The token is cancelled already.</exception>
-    public PostgresWork Begin(long bytes, CancellationToken cancellationToken)
+    public Task<T> RunAsync<T>(
+        TransferRequest request,
+        Func<NpgsqlConnection, CancellationToken, Task<T>> run,
+        CancellationToken cancellationToken)
+    {
+        var isSent = false;
+        return _retries.RunAsync(AttemptAsync, error => PostgresErrors.Judge(error, isSent), cancellationToken);
+
+        async Task<T> AttemptAsync()
+        {
+            isSent = false;
+            try
+            {
+                return await SendAsync(request, RunOnConnectionAsync, cancellationToken).ConfigureAwait(false);
+            }
+            catch (Exception error) when (PostgresErrors.IsOfDriver(error))
+            {
+                throw Translate(request.Key, error, cancellationToken);
+            }
+        }
+
+        Task<T> RunOnConnectionAsync(NpgsqlConnection connection, CancellationToken token)
+        {
+            isSent = true;
+            return run(connection, token);
+        }
+    }
+
+    /// <summary>Runs work that reads records. Half of the connections are enough for that.</summary>
+    /// <inheritdoc cref="RunAsync"/>
+    public Task<T> ReadAsync<T>(
+        TransferRequest request,
+        Func<NpgsqlConnection, CancellationToken, Task<T>> run,
+        CancellationToken cancellationToken)
+    {
+        _reads.MaxReads = Math.Max(1, Server.Pool.Size / 2);
+        return _reads.RunAsync(
+            request.Key, (int)request.Bytes, () => RunAsync(request, run, cancellationToken), cancellationToken);
+    }
+
+    /// <summary>Makes one attempt, and throws the driver's errors for <see cref="Translate"/>.</summary>
+    /// <inheritdoc cref="RunAsync"/>
+    public async Task<T> SendAsync<T>(
+        TransferRequest request,
+        Func<NpgsqlConnection, CancellationToken, Task<T>> run,
+        CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
         lock (_gate)
@@ -98,108 +150,15 @@ internal sealed class PostgresConnections : IAsyncDisposable
             _running++;
         }
 
-        var timeout = RequestTimeout + TimeSpan.FromSeconds(bytes / BytesPerSecond);
-        return new PostgresWork(this, timeout, cancellationToken) { Bytes = bytes };
-    }
-
-    /// <summary>
-    /// Takes a connection from the pool. Throws the driver's errors. If there are several servers, a failure starts a
-    /// search for the primary, and then another attempt.
-    /// </summary>
-    public async ValueTask<PostgresPool.Lease> RentAsync(PostgresWork work)
-    {
-        if (IsInDoubt)
-        {
-            // The search needs a connection of its own, and the pool may hold the last one that the server allows.
-            Server.Pool.CloseIdle(TimeSpan.Zero);
-            await SearchAsync().WaitAsync(work.Token).ConfigureAwait(false);
-        }
-
-        var server = Server;
         try
         {
-            return await server.Pool.RentAsync(work.Token).ConfigureAwait(false);
-        }
-        catch (Exception error) when (_settings.Hosts.Count > 1
-            && !work.Token.IsCancellationRequested
-            && error is not PostgresPool.BusyException
-            && (PostgresErrors.IsOfDriver(error) || error is StoreUnavailableException))
-        {
-            Interlocked.Increment(ref _failures);
-            await SearchAsync().WaitAsync(work.Token).ConfigureAwait(false);
-            if (Server == server)
-            {
-                throw;
-            }
-        }
-
-        return await Server.Pool.RentAsync(work.Token).ConfigureAwait(false);
-    }
-
-    /// <summary>Runs a piece of work that may be abandoned at any point.</summary>
-    /// <param name="what">A description of the work, for error messages.</param>
-    /// <param name="bytes">See <see cref="Begin"/>.</param>
-    /// <param name="run">The work, which gets a connection from the pool.</param>
-    /// <param name="cancellationToken">Abandons the work.</param>
-    public async Task<T> RunAsync<T>(
-        string what,
-        long bytes,
-        Func<NpgsqlConnection, CancellationToken, Task<T>> run,
-        CancellationToken cancellationToken)
-    {
-        using var work = Begin(bytes, cancellationToken);
-        try
-        {
-            using var lease = await RentAsync(work).ConfigureAwait(false);
-            return await RunCheckedAsync(lease.Connection, run, work).ConfigureAwait(false);
-        }
-        catch (Exception error) when (PostgresErrors.IsOfDriver(error))
-        {
-            throw Translate(what, error, cancellationToken);
-        }
-    }
-
-    /// <summary>
-    /// Runs statements, and again after a restart of the server that has lost nothing. Throws the driver's errors, also
-    /// for a commit that the synchronous standby has not confirmed. PostgreSQL reports such a commit as a success.
-    /// </summary>
-    public async Task<T> RunCheckedAsync<T>(
-        NpgsqlConnection connection, Func<NpgsqlConnection, CancellationToken, Task<T>> run, PostgresWork work)
-    {
-        using var watch = _drops.Start(Server, connection.ProcessID, work);
-        var token = work.Token;
-        var isUnconfirmed = false;
-        NoticeEventHandler onNotice = (_, said) => isUnconfirmed |= said.Notice.Routine == "SyncRepWaitForLSN";
-        connection.Notice += onNotice;
-        T result;
-        try
-        {
-            result = await run(connection, token).ConfigureAwait(false);
-        }
-        catch (PostgresException error) when (PostgresGuard.IsViolation(error))
-        {
-            connection.RequireOpenAfter(error);
-            await Guard.VerifyAsync(connection, token).ConfigureAwait(false);
-            result = await run(connection, token).ConfigureAwait(false);
+            return await _transport.SendAsync(request, token => RunOnPoolAsync(run, token), cancellationToken)
+                .ConfigureAwait(false);
         }
         finally
         {
-            connection.Notice -= onNotice;
+            End();
         }
-
-        return isUnconfirmed ? throw new NpgsqlException("the wait for the synchronous standby was cancelled") : result;
-    }
-
-    /// <summary>Runs work that reads records. Half of the connections are enough for that.</summary>
-    /// <inheritdoc cref="RunAsync"/>
-    public Task<T> ReadAsync<T>(
-        string what,
-        int bytes,
-        Func<NpgsqlConnection, CancellationToken, Task<T>> run,
-        CancellationToken cancellationToken)
-    {
-        _reads.MaxReads = Math.Max(1, Server.Pool.Size / 2);
-        return _reads.RunAsync(what, bytes, () => RunAsync(what, bytes, run, cancellationToken), cancellationToken);
     }
 
     /// <summary>
@@ -210,6 +169,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
     {
         // Requests time out on connections whose server or NAT mapping has disappeared silently.
         var isGone = PostgresErrors.IsOfConnection(error)
+            || error is ConnectionDroppedException
             || (error is OperationCanceledException && !cancellationToken.IsCancellationRequested);
         if (isGone)
         {
@@ -259,18 +219,6 @@ internal sealed class PostgresConnections : IAsyncDisposable
         _stopping.Dispose();
     }
 
-    /// <summary>Ends a piece of work. Only <see cref="PostgresWork"/> calls this.</summary>
-    internal void End()
-    {
-        lock (_gate)
-        {
-            if (--_running == 0 && _closing)
-            {
-                _idle.TrySetResult();
-            }
-        }
-    }
-
     /// <summary>
     /// Looks for the server that accepts writes, with one search at a time. Does not throw: callers that need a
     /// connection report why there is none.
@@ -302,6 +250,85 @@ internal sealed class PostgresConnections : IAsyncDisposable
             {
             }
         }
+    }
+
+    private void End()
+    {
+        lock (_gate)
+        {
+            if (--_running == 0 && _closing)
+            {
+                _idle.TrySetResult();
+            }
+        }
+    }
+
+    /// <summary>
+    /// Runs statements, and again after a restart of the server that has lost nothing. Throws the driver's errors, also
+    /// for a commit that the synchronous standby has not confirmed. PostgreSQL reports such a commit as a success.
+    /// </summary>
+    private async Task<T> RunOnPoolAsync<T>(
+        Func<NpgsqlConnection, CancellationToken, Task<T>> run, CancellationToken token)
+    {
+        using var lease = await RentAsync(token).ConfigureAwait(false);
+        var (server, connection) = (Server, lease.Connection);
+
+        // A pooler hides the session in which a statement runs.
+        Transfer.Current!.Watch(server.Found.SharesSessions ? null : () => server.IsIdleAsync(lease.ProcessId));
+        var isUnconfirmed = false;
+        NoticeEventHandler onNotice = (_, said) => isUnconfirmed |= said.Notice.Routine == "SyncRepWaitForLSN";
+        connection.Notice += onNotice;
+        T result;
+        try
+        {
+            result = await run(connection, token).ConfigureAwait(false);
+        }
+        catch (PostgresException error) when (PostgresGuard.IsViolation(error))
+        {
+            connection.RequireOpenAfter(error);
+            await Guard.VerifyAsync(connection, token).ConfigureAwait(false);
+            result = await run(connection, token).ConfigureAwait(false);
+        }
+        finally
+        {
+            connection.Notice -= onNotice;
+        }
+
+        return isUnconfirmed ? throw new NpgsqlException("the wait for the synchronous standby was cancelled") : result;
+    }
+
+    /// <summary>
+    /// Takes a connection from the pool. Throws the driver's errors. If there are several servers, a failure starts a
+    /// search for the primary, and then another attempt.
+    /// </summary>
+    private async ValueTask<PostgresPool.Lease> RentAsync(CancellationToken token)
+    {
+        if (IsInDoubt)
+        {
+            // The search needs a connection of its own, and the pool may hold the last one that the server allows.
+            Server.Pool.CloseIdle(TimeSpan.Zero);
+            await SearchAsync().WaitAsync(token).ConfigureAwait(false);
+        }
+
+        var server = Server;
+        try
+        {
+            return await server.Pool.RentAsync(token).ConfigureAwait(false);
+        }
+        catch (Exception error) when (_settings.Hosts.Count > 1
+            && !token.IsCancellationRequested
+            && error is not PostgresPool.BusyException
+            && (PostgresErrors.IsOfDriver(error) || error is StoreUnavailableException))
+        {
+            Interlocked.Increment(ref _failures);
+            await SearchAsync().WaitAsync(token).ConfigureAwait(false);
+            if (Server == server)
+            {
+                throw;
+            }
+        }
+
+        return await Server.Pool.RentAsync(token).ConfigureAwait(false);
     }
 
     private void Use(PostgresFound found)
@@ -349,10 +376,21 @@ internal sealed class PostgresConnections : IAsyncDisposable
             {
                 // Requests report a failure of the server themselves.
                 Task counting = RunAsync(
-                    "Counting connections", 0, (open, token) => Quota.CountAsync(server, open, token), _stopping.Token);
+                    new("Counting connections"), (open, token) => LookAsync(server, open, token), _stopping.Token);
                 await counting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
+    }
+
+    private async Task<int> LookAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
+    {
+        var size = await Quota.CountAsync(server, connection, token).ConfigureAwait(false);
+        if (Publications is not null)
+        {
+            await Publications.CheckIfDueAsync(connection, token).ConfigureAwait(false);
+        }
+
+        return size;
     }
 
     private async Task OnOpenedAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)

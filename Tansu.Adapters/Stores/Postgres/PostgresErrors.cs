@@ -62,6 +62,31 @@ internal static class PostgresErrors
         && said.SqlState != "40003" // statement_completion_unknown
         && said.SqlState[..2] is "0A" or "22" or "23" or "25" or "26" or "3F" or "40" or "42" or "53" or "54" or "55";
 
+    /// <summary>Decides whether work that is safe to repeat should be repeated after a failure.</summary>
+    /// <param name="failure">The exception of <see cref="IStore"/>.</param>
+    /// <param name="isSent">Whether the work had a connection.</param>
+    public static RetryVerdict Judge(Exception failure, bool isSent) => failure switch
+    {
+        EntryMissingException => RetryVerdict.Response,
+        StoreUnavailableException { InnerException: { } error } => error switch
+        {
+            ConnectionDroppedException => RetryVerdict.Dropped,
+            PostgresException { SqlState: PostgresErrorCodes.ReadOnlySqlTransaction } => RetryVerdict.Final,
+            _ when isSent && IsOfConnection(error) => RetryVerdict.Dropped,
+            PostgresException
+            {
+                SqlState: PostgresErrorCodes.DeadlockDetected or PostgresErrorCodes.SerializationFailure
+                    or PostgresErrorCodes.LockNotAvailable or PostgresErrorCodes.QueryCanceled
+                    or PostgresErrorCodes.AdminShutdown,
+            } => RetryVerdict.Transient,
+
+            // A connection broke during its login. A server that rejects connections stays away for longer.
+            NpgsqlException { InnerException: IOException inner } when !IsOfFile(inner) => RetryVerdict.Transient,
+            _ => RetryVerdict.Final,
+        },
+        _ => RetryVerdict.Final,
+    };
+
     /// <summary>Makes the exception for an error while the store is in use. Most of these errors may go away.</summary>
     /// <param name="what">The operation and the store's description.</param>
     /// <param name="error">The driver's error.</param>

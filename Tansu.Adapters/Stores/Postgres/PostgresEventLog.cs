@@ -31,13 +31,11 @@ internal sealed class PostgresEventLog(
         FROM tansu_log WHERE name = $1
         """;
 
+    private const string FindMark = $"SELECT 1 FROM tansu_blob WHERE name = '{StoreMarks.Prefix}' || $1";
+
     /// <summary>Creates a log, unless its mark shows that the log has existed and is lost.</summary>
     private const string Create =
-        $"""
-        INSERT INTO tansu_log (name) SELECT $1
-        WHERE NOT EXISTS (SELECT FROM tansu_blob WHERE name = '{StoreMarks.Prefix}' || $1) AND {Durably}
-        ON CONFLICT DO NOTHING
-        """;
+        $"INSERT INTO tansu_log (name) SELECT $1 WHERE NOT EXISTS ({FindMark}) AND {Durably} ON CONFLICT DO NOTHING";
 
     /// <summary>
     /// Reads heads up to a limit of bytes. The server knows the lengths of external values without reading them, so
@@ -52,11 +50,11 @@ internal sealed class PostgresEventLog(
         WITH found AS (SELECT coalesce(
             (SELECT number FROM tansu_entry WHERE log = $1 AND number >= greatest($5, $7) ORDER BY number DESC LIMIT 1),
             (SELECT tail FROM tansu_log WHERE id = $1)) AS tail)
-        SELECT tail, number, head, payload_length, current_setting('synchronous_standby_names') <> '',
+        SELECT tail, current_setting('synchronous_standby_names') <> '',
             CASE WHEN tail > $7 THEN (
                 SELECT substring(head FROM 1 FOR {EntryHead.IdentityBytes}) FROM tansu_entry
                 WHERE log = $1 AND number = (SELECT tail FROM found)) END,
-            statement_timestamp()
+            statement_timestamp(), number, payload_length, head
         FROM found LEFT JOIN (
             SELECT number, head, octet_length(payload) AS payload_length,
                 sum(octet_length(head)) OVER (ORDER BY number) - octet_length(head) AS bytes_before
@@ -131,27 +129,19 @@ internal sealed class PostgresEventLog(
         LogAnnouncer announcer,
         StoreOptions options) =>
         connections.RunAsync(
-            $"Opening log {name}",
-            0,
+            new($"Opening log {name}"),
             async (connection, token) =>
             {
                 var id = await FindAsync(connection, connections.Description, name, token).ConfigureAwait(false);
-                if (id is null)
+                if (id is null && options.IsReadOnly)
                 {
-                    if (options.IsReadOnly)
+                    throw new StoreRefusedException($"There is no log {name} in {connections.Description}.")
                     {
-                        throw new StoreRefusedException($"There is no log {name} in {connections.Description}.")
-                        {
-                            LogEnd = 0,
-                        };
-                    }
-
-                    await connection.Command(Create, Parameter(name)).RunAsync(token).ConfigureAwait(false);
-                    id = await FindAsync(connection, connections.Description, name, token).ConfigureAwait(false)
-                        ?? throw StoreMarks.Lost(
-                            $"{connections.Description}: log {name} is missing from table tansu_log", 0);
+                        LogEnd = 0,
+                    };
                 }
 
+                id ??= await CreateAsync(connection, connections.Description, name, token).ConfigureAwait(false);
                 return new PostgresEventLog(connections, name, id.Value, announcer, options);
             },
             CancellationToken.None);
@@ -166,7 +156,7 @@ internal sealed class PostgresEventLog(
         ArgumentOutOfRangeException.ThrowIfZero(head.Length, nameof(head));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(head.Length, MaxPartBytes, nameof(head));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(payload.Length, MaxPartBytes, nameof(payload));
-        using var work = connections.Begin(head.Length + payload.Length, cancellationToken);
+        cancellationToken.ThrowIfCancellationRequested();
         if (number < 1)
         {
             return AppendOutcome.Conflict;
@@ -175,15 +165,18 @@ internal sealed class PostgresEventLog(
         using var headBytes = new SequenceStream(head);
         using var payloadBytes = new SequenceStream(payload);
         var uploads = connections.Guard.Uploads;
+        var request = new TransferRequest(
+            $"Appending entry {number} to log {name}", head.Length + payload.Length, IsUpload: true, IsCommit: true);
         var isSent = false;
+        Task<bool> InsertAsync(NpgsqlConnection connection, CancellationToken token)
+        {
+            isSent = true;
+            return _appends.InsertAsync(connection, number, headBytes, payloadBytes, token);
+        }
+
         try
         {
-            using var lease = await connections.RentAsync(work).ConfigureAwait(false);
-            isSent = true;
-            if (!await connections.RunCheckedAsync(
-                lease.Connection,
-                (open, token) => _appends.InsertAsync(open, number, headBytes, payloadBytes, token),
-                work).ConfigureAwait(false))
+            if (!await connections.SendAsync(request, InsertAsync, cancellationToken).ConfigureAwait(false))
             {
                 Volatile.Write(ref _conflictAt, number);
                 return AppendOutcome.Conflict;
@@ -191,7 +184,7 @@ internal sealed class PostgresEventLog(
         }
         catch (Exception error) when (PostgresErrors.IsOfDriver(error))
         {
-            var translated = connections.Translate($"Appending entry {number} to log {name}", error, cancellationToken);
+            var translated = connections.Translate(request.Key, error, cancellationToken);
             if (isSent && !PostgresErrors.SaysNotCommitted(error))
             {
                 AppendError = translated;
@@ -217,8 +210,7 @@ internal sealed class PostgresEventLog(
         ArgumentOutOfRangeException.ThrowIfNegative(after);
         ArgumentOutOfRangeException.ThrowIfLessThan(maxEntries, 1);
         var (heads, tail, hasSynchronousStandby) = await connections.RunAsync(
-            $"Reading log {name}",
-            HeadBytesAtOnce,
+            new($"Reading log {name}"),
             (connection, token) => ReadHeadsAsync(connection, after, maxEntries, token),
             cancellationToken).ConfigureAwait(false);
 
@@ -227,8 +219,7 @@ internal sealed class PostgresEventLog(
             && heads.Count > 0 && heads[^1].Number > Volatile.Read(ref _durableUntil))
         {
             await connections.RunAsync(
-                $"Waiting for the synchronous standby to confirm entry {tail} of log {name}",
-                0,
+                new($"Waiting for the synchronous standby to confirm entry {tail} of log {name}"),
                 (connection, token) => Guarded(connection, AwaitStandby).RunAsync(token),
                 cancellationToken).ConfigureAwait(false);
             Volatile.Write(ref _durableUntil, tail);
@@ -247,8 +238,7 @@ internal sealed class PostgresEventLog(
     {
         ObjectDisposedException.ThrowIf(IsDisposed, this);
         var length = await connections.ReadAsync(
-            $"Reading entry {number} of log {name}",
-            destination.Length,
+            new($"Reading entry {number} of log {name}", destination.Length),
             (connection, token) => ReadRangeAsync(
                 Guarded(
                     connection,
@@ -270,8 +260,7 @@ internal sealed class PostgresEventLog(
     {
         ObjectDisposedException.ThrowIf(IsDisposed, this);
         return await connections.ReadAsync(
-            $"Reading entries of log {name}",
-            ranges.Sum(static range => range.Destination.Length),
+            new($"Reading entries of log {name}", ranges.Sum(static range => range.Destination.Length)),
             (connection, token) => FillAsync(connection, ranges, token),
             cancellationToken).ConfigureAwait(false);
     }
@@ -298,8 +287,7 @@ internal sealed class PostgresEventLog(
     {
         ObjectDisposedException.ThrowIf(IsDisposed, this);
         while (await connections.RunAsync(
-            $"Trimming log {name}",
-            TrimEntriesAtOnce * (long)HeadBytesAtOnce / 16,
+            new($"Trimming log {name}") { ServerTime = PostgresConnections.LongWork },
             (connection, token) => TrimSomeAsync(connection, below, token),
             cancellationToken).ConfigureAwait(false) > 0)
         {
@@ -339,6 +327,30 @@ internal sealed class PostgresEventLog(
                 }
 
                 return length;
+            }
+        }
+    }
+
+    /// <summary>Creates a log, and returns its id.</summary>
+    /// <remarks>
+    /// Logical replication copies no sequences, so a moved database offers ids that are taken. Each attempt uses one
+    /// up, which needs no privilege on the sequence.
+    /// </remarks>
+    private static async Task<int> CreateAsync(
+        NpgsqlConnection connection, string store, string name, CancellationToken token)
+    {
+        while (true)
+        {
+            var isMarked = await connection.Command(Create, Parameter(name)).RunAsync(token).ConfigureAwait(false) == 0
+                && await connection.ScalarAsync(FindMark, token, Parameter(name)).ConfigureAwait(false) is not null;
+            if (await FindAsync(connection, store, name, token).ConfigureAwait(false) is { } id)
+            {
+                return id;
+            }
+
+            if (isMarked)
+            {
+                throw StoreMarks.Lost($"{store}: log {name} is missing from table tansu_log", 0);
             }
         }
     }
@@ -423,7 +435,7 @@ internal sealed class PostgresEventLog(
         NpgsqlConnection connection,
         long after,
         int maxEntries,
-        CancellationToken cancellationToken)
+        CancellationToken token)
     {
         using var command = Guarded(
             connection,
@@ -433,25 +445,32 @@ internal sealed class PostgresEventLog(
             Parameter(HeadBytesAtOnce),
             Parameter(Volatile.Read(ref _conflictAt)));
         var sentAt = options.Clock?.GetTimestamp() ?? 0;
-        var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
+        var row = await command.ExecuteReaderAsync(CommandBehavior.SequentialAccess, token).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {
             var heads = new List<EntryHead>();
             long? tail = null;
             var hasSynchronousStandby = false;
-            while (await row.ReadAsync(cancellationToken).ConfigureAwait(false))
+            while (await row.ReadAsync(token).ConfigureAwait(false))
             {
                 if (tail is null)
                 {
-                    tail = row.GetInt64(0);
-                    hasSynchronousStandby = row.GetBoolean(4);
-                    _seen.Note(tail.Value, new(row.IsDBNull(5) ? [] : row.GetFieldValue<byte[]>(5)));
-                    options.Clock?.Report(sentAt, row.GetDateTime(6));
+                    tail = await row.GetFieldValueAsync<long>(0, token).ConfigureAwait(false);
+                    hasSynchronousStandby = await row.GetFieldValueAsync<bool>(1, token).ConfigureAwait(false);
+                    var identity = await row.IsDBNullAsync(2, token).ConfigureAwait(false)
+                        ? []
+                        : await row.ReadBytesAsync(2, token).ConfigureAwait(false);
+                    _seen.Note(tail.Value, new(identity));
+                    var serverTime = await row.GetFieldValueAsync<DateTime>(3, token).ConfigureAwait(false);
+                    options.Clock?.Report(sentAt, serverTime);
                 }
 
-                if (!row.IsDBNull(1))
+                if (!await row.IsDBNullAsync(4, token).ConfigureAwait(false))
                 {
-                    heads.Add(new EntryHead(row.GetInt64(1), row.GetFieldValue<byte[]>(2), row.GetInt32(3)));
+                    var number = await row.GetFieldValueAsync<long>(4, token).ConfigureAwait(false);
+                    var payloadLength = await row.GetFieldValueAsync<int>(5, token).ConfigureAwait(false);
+                    var head = await row.ReadBytesAsync(6, token).ConfigureAwait(false);
+                    heads.Add(new EntryHead(number, head, payloadLength));
                 }
             }
 

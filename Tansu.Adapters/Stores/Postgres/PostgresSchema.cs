@@ -112,6 +112,7 @@ internal static class PostgresSchema
     /// <param name="settings">The settings from the URL.</param>
     /// <param name="host">The server.</param>
     /// <param name="options">The store's options.</param>
+    /// <param name="publications">Reports the publications of the tables; null to report none.</param>
     /// <param name="cancellationToken">Abandons the call. The tables then exist completely or not at all.</param>
     /// <returns>Whether a pooler lets connections share sessions, and the server's identity.</returns>
     public static async Task<(bool SharesSessions, PostgresProcess Process)> PrepareAsync(
@@ -119,6 +120,7 @@ internal static class PostgresSchema
         PostgresSettings settings,
         PostgresHost host,
         StoreOptions options,
+        PostgresPublications? publications,
         CancellationToken cancellationToken)
     {
         var store = settings.Description;
@@ -153,6 +155,11 @@ internal static class PostgresSchema
             if (!options.IsReadOnly)
             {
                 await CloseTablesAsync(connection, store, options.OnNotice, cancellationToken).ConfigureAwait(false);
+            }
+
+            if (publications is not null)
+            {
+                await publications.CheckIfDueAsync(connection, cancellationToken).ConfigureAwait(false);
             }
 
             var process = await PostgresProcess.ReadAsync(connection, store, cancellationToken).ConfigureAwait(false);

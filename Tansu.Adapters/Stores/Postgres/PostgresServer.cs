@@ -16,6 +16,14 @@ internal sealed class PostgresServer : IAsyncDisposable
 
     private const int PreparedStatements = 28;
 
+    private const string FindIdle =
+        """
+        SELECT 1 FROM pg_stat_activity
+        WHERE pid = $1 AND state LIKE 'idle%' AND state_change < clock_timestamp() - interval '2 seconds'
+        """;
+
+    private static readonly TimeSpan FindIdleTimeout = TimeSpan.FromSeconds(3);
+
     private readonly PostgresSource _preparing;
 
     /// <summary>Prepares the sources of connections, and opens none.</summary>
@@ -55,6 +63,32 @@ internal sealed class PostgresServer : IAsyncDisposable
 
     /// <summary>Connections outside the pool that wait for the server. They are tested while nothing happens.</summary>
     public PostgresSource Waiting { get; }
+
+    /// <summary>
+    /// Asks on a new connection whether a session is idle. An overdue statement or its result was then lost on the way.
+    /// Silence alone proves nothing, because a statement may wait for a lock, the disk or a standby.
+    /// </summary>
+    public async Task<bool> IsIdleAsync(int processId)
+    {
+        // Return to the caller first, which holds a lock.
+        await Task.Yield();
+        try
+        {
+            using var limit = new CancellationTokenSource(FindIdleTimeout);
+            var connection = await Single.OpenAsync(limit.Token).ConfigureAwait(false);
+            await using (connection.ConfigureAwait(false))
+            {
+                var session = PostgresCommands.Parameter(processId);
+                return await connection.ScalarAsync(FindIdle, limit.Token, session).ConfigureAwait(false) is not null;
+            }
+        }
+        catch (Exception error) when (
+            PostgresErrors.IsOfDriver(error) || error is StoreException or ObjectDisposedException)
+        {
+            // The statement has ended, or its timeout will end it.
+            return false;
+        }
+    }
 
     public async ValueTask DisposeAsync()
     {

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Data;
 using Npgsql;
 using Tansu.Codec.Records;
 using static Tansu.Adapters.Stores.PostgresCommands;
@@ -9,11 +10,6 @@ namespace Tansu.Adapters.Stores;
 /// <summary>The snapshots of one log. Only the two newest are kept.</summary>
 internal sealed class PostgresSnapshots(PostgresConnections connections, string name, int id, Action<string>? notice)
 {
-    /// <summary>
-    /// The size for which the time limit of a load is set, because the real size is not known before.
-    /// </summary>
-    private const long ExpectedBytes = 64 * 1024 * 1024;
-
     private static readonly string Save =
         $"""
         INSERT INTO tansu_snapshot (log, number, crc32c, content)
@@ -43,8 +39,7 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
     {
         using var bytes = new SequenceStream(content);
         var saved = await connections.RunAsync(
-            $"Saving snapshot {number} of log {name}",
-            checked((int)content.Length),
+            new($"Saving snapshot {number} of log {name}", content.Length, IsUpload: true),
             (connection, token) => SaveAsync(connection, number, bytes, token),
             cancellationToken).ConfigureAwait(false);
         if (!saved)
@@ -57,9 +52,9 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
     {
         while (true)
         {
+            // The server reads the whole snapshot from its disk before it sends the first byte.
             var (snapshot, isWhole) = await connections.RunAsync(
-                $"Loading a snapshot of log {name}",
-                ExpectedBytes,
+                new($"Loading a snapshot of log {name}") { ServerTime = PostgresConnections.LongWork },
                 (connection, token) => LoadAsync(connection, belowNumber, token),
                 cancellationToken).ConfigureAwait(false);
             if (snapshot is null || isWhole)
@@ -105,7 +100,8 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
     {
         using var command =
             connections.Guard.CommandOnLog(connection, Load, _seen, Parameter(id), Parameter(belowNumber));
-        var row = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
+        var row = await command.ExecuteReaderAsync(CommandBehavior.SequentialAccess, cancellationToken)
+            .ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {
             if (!await row.ReadAsync(cancellationToken).ConfigureAwait(false))
@@ -113,8 +109,10 @@ internal sealed class PostgresSnapshots(PostgresConnections connections, string 
                 return (null, true);
             }
 
-            var content = row.GetFieldValue<byte[]>(2);
-            return (new Snapshot(row.GetInt64(0), content), Crc32C.Compute(content) == row.GetInt64(1));
+            var number = await row.GetFieldValueAsync<long>(0, cancellationToken).ConfigureAwait(false);
+            var checksum = await row.GetFieldValueAsync<long>(1, cancellationToken).ConfigureAwait(false);
+            var content = await row.ReadBytesAsync(2, cancellationToken).ConfigureAwait(false);
+            return (new Snapshot(number, content), Crc32C.Compute(content) == checksum);
         }
     }
 }

@@ -16,12 +16,18 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
     private readonly Dictionary<string, Task<PostgresEventLog>> _logs = new(StringComparer.Ordinal);
     private bool _disposed;
 
-    private PostgresStore(PostgresSettings settings, PostgresFound found, PostgresProcess process, StoreOptions options)
+    private PostgresStore(
+        PostgresSettings settings,
+        PostgresFound found,
+        PostgresProcess process,
+        PostgresPublications? publications,
+        StoreOptions options)
     {
         _options = options;
-        _connections = new PostgresConnections(settings, found, options.RequestTimeout, options.OnNotice)
+        _connections = new PostgresConnections(settings, found, options)
         {
             Guard = new PostgresGuard(settings.Description, process, options.EndsAtFailover),
+            Publications = publications,
         };
         _announcer = new LogAnnouncer(_connections, options.OnNotice);
         _listener = new LogListener(_connections, OpenLogNames, _announcer, options.OnNotice);
@@ -38,6 +44,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
         DefaultNodeLease = TimeSpan.FromSeconds(9),
         MaxCatalogAge = TimeSpan.FromSeconds(1),
         IsReadingFree = true,
+        EntryBacklog = TimeSpan.FromSeconds(1.5),
     };
 
     /// <inheritdoc/>
@@ -94,8 +101,12 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
             var source = new PostgresSource(settings, found.Host);
             await using (source.ConfigureAwait(false))
             {
+                var publications = options is { IsReadOnly: false, OnNotice: { } onNotice }
+                    ? new PostgresPublications(settings.Description, onNotice)
+                    : null;
                 var (sharesSessions, process) = await PostgresSchema
-                    .PrepareAsync(source, settings, found.Host, options, limit.Token).ConfigureAwait(false);
+                    .PrepareAsync(source, settings, found.Host, options, publications, limit.Token)
+                    .ConfigureAwait(false);
 
                 // Report these only after a success, because a start may repeat the opening many times.
                 foreach (var notice in settings.Notices)
@@ -112,7 +123,8 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
                         + "primary is not recognized");
                 }
 
-                return new PostgresStore(settings, found with { SharesSessions = sharesSessions }, process, options);
+                found = found with { SharesSessions = sharesSessions };
+                return new PostgresStore(settings, found, process, publications, options);
             }
         }
         catch (Exception error) when (PostgresErrors.IsOfDriver(error) && !cancellationToken.IsCancellationRequested)
@@ -154,8 +166,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
     {
         ArgumentOutOfRangeException.ThrowIfZero(proposed.Length, nameof(proposed));
         return await _connections.RunAsync(
-            "Reading or creating the cluster object",
-            proposed.Length,
+            new("Reading or creating the cluster object"),
             (connection, token) => GetOrCreateClusterAsync(connection, proposed, token),
             cancellationToken).ConfigureAwait(false);
     }
@@ -163,7 +174,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
     /// <inheritdoc/>
     public async ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
         await _connections.RunAsync(
-            "Reading the cluster object", 0, ReadClusterAsync, cancellationToken).ConfigureAwait(false);
+            new("Reading the cluster object"), ReadClusterAsync, cancellationToken).ConfigureAwait(false);
 
     /// <inheritdoc/>
     public IDisposable Subscribe(Action<string> onAppended, Func<int>? linked = null)
@@ -212,7 +223,9 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
             """;
         await confirmAsync();
         await _connections.RunAsync(
-            "Deleting the logs", 0, (connection, token) => connection.ScalarAsync(Delete, token), cancellationToken);
+            new("Deleting the logs") { ServerTime = PostgresConnections.LongWork },
+            (connection, token) => connection.ScalarAsync(Delete, token),
+            cancellationToken);
     }
 
     /// <summary>Whether a log must be opened again, because it failed to open or has been disposed.</summary>

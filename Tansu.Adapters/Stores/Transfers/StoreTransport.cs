@@ -4,7 +4,7 @@ using Tansu.Codec.Network;
 namespace Tansu.Adapters.Stores;
 
 /// <summary>Describes a request to <see cref="StoreTransport"/>.</summary>
-/// <param name="Key">The object's key, by which a retry is recognized.</param>
+/// <param name="Key">The object's key or the statement's description, by which a retry is recognized.</param>
 /// <param name="Bytes">The length of the body in either direction; 0 if unknown.</param>
 /// <param name="IsUpload">Whether the request writes an object.</param>
 /// <param name="IsCommit">Whether the write is conditional, as that of a log entry is.</param>
@@ -23,8 +23,8 @@ internal sealed class ConnectionDroppedException(Exception cause)
 internal sealed class ConnectionRetiredException() : IOException("The store has closed the connection.");
 
 /// <summary>
-/// Carries all requests to one object store: adapts the bytes in flight in each direction, times requests out on lack
-/// of progress, and replaces dead connections (decision 0072). Thread-safe.
+/// Carries all requests to one object store or database: adapts the bytes in flight in each direction, times requests
+/// out on lack of progress, and replaces dead connections (decision 0072). Thread-safe.
 /// </summary>
 /// <param name="timeout">The longest time without progress.</param>
 /// <param name="clock">The clock.</param>
@@ -69,8 +69,10 @@ internal sealed class StoreTransport(TimeSpan timeout, TimeProvider clock)
             await slot.Admitted.WaitAsync(token).ConfigureAwait(false);
         }
 
-        var dropTimeout = request.ServerTime > TimeSpan.Zero ? TimeSpan.MaxValue : direction.Drops.For(request.Key);
-        using var transfer = new Transfer(slot, timeout + request.ServerTime, dropTimeout, clock);
+        using var transfer = new Transfer(slot, timeout + request.ServerTime, direction.Drops.For(request.Key), clock)
+        {
+            ExpectsSilence = request.ServerTime > TimeSpan.Zero,
+        };
         using var link = token.UnsafeRegister(static own => ((Transfer)own!).Cancel(), transfer);
         Transfer.Current = transfer;
         try

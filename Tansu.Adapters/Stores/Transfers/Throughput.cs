@@ -10,9 +10,11 @@ internal sealed class Throughput(TimeProvider clock)
     /// <summary>A quicker transfer is limited by latency, and only proves a lower bound.</summary>
     private const double QuickSeconds = 1;
 
+    private const double RecentSeconds = 2;
+
     private double _bytes;
     private double _busySeconds;
-    private long _busySince;
+    private long _busySince = clock.GetTimestamp();
     private long _sampledAt = clock.GetTimestamp();
 
     public double BytesPerSecond { get; private set; } = 2 * MinBytesPerSecond;
@@ -20,8 +22,16 @@ internal sealed class Throughput(TimeProvider clock)
     /// <summary>Whether any transfer was slow enough to reveal a limit.</summary>
     public bool HasMetLimit { get; private set; }
 
+    /// <summary>The bytes that were delivered in the two seconds or so before the last event.</summary>
+    public double RecentBytes { get; private set; }
+
     /// <summary>Notes the end of an idle period, which does not count.</summary>
-    public void OnBusy() => _busySince = clock.GetTimestamp();
+    public void OnBusy()
+    {
+        var now = clock.GetTimestamp();
+        AgeRecentBytes(now);
+        _busySince = now;
+    }
 
     /// <summary>Notes the end of a transfer.</summary>
     /// <param name="bytes">The delivered bytes; 0 after a timeout.</param>
@@ -32,6 +42,8 @@ internal sealed class Throughput(TimeProvider clock)
         var now = clock.GetTimestamp();
         seconds = Math.Max(seconds, 0.001);
         var weight = Math.Exp(-clock.GetElapsedTime(_sampledAt, now).TotalSeconds / (2 * Math.Max(1, seconds)));
+        AgeRecentBytes(now);
+        RecentBytes += bytes;
         _bytes = (_bytes * weight) + bytes;
         _busySeconds = Math.Max(seconds, (_busySeconds * weight) + clock.GetElapsedTime(_busySince, now).TotalSeconds);
         _sampledAt = _busySince = now;
@@ -47,4 +59,7 @@ internal sealed class Throughput(TimeProvider clock)
             BytesPerSecond = HasMetLimit ? Math.Min(measured, 2 * BytesPerSecond) : measured;
         }
     }
+
+    private void AgeRecentBytes(long now) =>
+        RecentBytes *= Math.Exp(-clock.GetElapsedTime(_busySince, now).TotalSeconds / RecentSeconds);
 }

@@ -30,6 +30,9 @@ internal sealed class Transfer : IDisposable
     private readonly ITimer _timer;
     private long _progressAt;
     private long _movedBytes;
+    private long _reportedBytes;
+    private Func<Task<bool>>? _findIsLost;
+    private Task<bool>? _isLost;
     private int _silentChecks;
     private volatile bool _hasEnded;
 
@@ -58,6 +61,9 @@ internal sealed class Transfer : IDisposable
     }
 
     public TransferWindow.Slot? Slot { get; set; }
+
+    /// <summary>Whether the server needs long for the request, so that silence alone is no sign of a drop.</summary>
+    public bool ExpectsSilence { get; init; }
 
     public long StartedAt { get; }
 
@@ -91,10 +97,24 @@ internal sealed class Transfer : IDisposable
             if (!_hasEnded)
             {
                 _connections.Add(connection);
-                _timer.Change(_timeout < Period ? _timeout : Period, Timeout.InfiniteTimeSpan);
+                StartChecks();
             }
         }
     }
+
+    /// <summary>Starts to poll a request whose driver hides its socket. See <see cref="Report"/>.</summary>
+    /// <param name="findIsLost">Asks the server whether an overdue request was lost; null if it cannot say.</param>
+    public void Watch(Func<Task<bool>>? findIsLost)
+    {
+        lock (_lock)
+        {
+            _findIsLost = findIsLost;
+            StartChecks();
+        }
+    }
+
+    /// <summary>Counts bytes that such a driver has sent or received as progress.</summary>
+    public void Report(int bytes) => Interlocked.Add(ref _reportedBytes, bytes);
 
     /// <summary>Keeps later requests off this request's connections.</summary>
     public void RetireConnections()
@@ -122,6 +142,8 @@ internal sealed class Transfer : IDisposable
 
         Slot?.Dispose();
     }
+
+    private void StartChecks() => _timer.Change(_timeout < Period ? _timeout : Period, Timeout.InfiniteTimeSpan);
 
     private void Check()
     {
@@ -158,12 +180,17 @@ internal sealed class Transfer : IDisposable
 
         // Count checks instead of time, so that a pause of this process is not blamed on the connection.
         var isOverdue = Period * _silentChecks >= _dropTimeout && age >= 2 * expected;
-        return isOverdue && (isPooled || isUnacknowledged) ? TransferStall.Dropped : TransferStall.None;
+        var isDropped = isOverdue && ((isPooled && !ExpectsSilence) || isUnacknowledged || IsLost());
+        return isDropped ? TransferStall.Dropped : TransferStall.None;
     }
+
+    /// <summary>Asks the server once. A later check finds its response.</summary>
+    private bool IsLost() => (_isLost ??= _findIsLost?.Invoke()) is { IsCompletedSuccessfully: true, Result: true };
 
     /// <summary>Notes the progress of the most advanced connection, and sums up the state of all.</summary>
     private (bool IsSending, bool IsPooled, bool IsUnacknowledged) Measure()
     {
+        NoteMoved(Volatile.Read(ref _reportedBytes));
         _connections.RemoveAll(connection => connection.Owner != this);
         var all = (IsSending: false, IsPooled: _connections.Count > 0, IsUnacknowledged: _connections.Count > 0);
         foreach (var connection in _connections)
@@ -172,14 +199,20 @@ internal sealed class Transfer : IDisposable
             all.IsSending |= isSending;
             all.IsPooled &= connection.OpenedAt < StartedAt;
             all.IsUnacknowledged &= isUnacknowledged;
-            if (movedBytes >= _movedBytes + ProgressBytes)
-            {
-                _movedBytes = movedBytes;
-                _progressAt = _clock.GetTimestamp();
-                _silentChecks = 0;
-            }
+            NoteMoved(movedBytes);
         }
 
         return all;
+    }
+
+    private void NoteMoved(long movedBytes)
+    {
+        if (movedBytes >= _movedBytes + ProgressBytes)
+        {
+            _movedBytes = movedBytes;
+            _progressAt = _clock.GetTimestamp();
+            _silentChecks = 0;
+            _isLost = null;
+        }
     }
 }

@@ -9,6 +9,14 @@ internal sealed class Pace(CompactorOptions options)
     /// <summary>A pass rests this many times as long as its last job took.</summary>
     private const int RestsPerJob = 3;
 
+    /// <summary>
+    /// The further rest of a pass while producers saturate a database, where a job takes half of their bandwidth. The
+    /// limit lets retention and merging keep up with producers that never pause.
+    /// </summary>
+    private static readonly TimeSpan RestForBackfill = TimeSpan.FromMinutes(5);
+
+    private long _slowWrites;
+
     /// <summary>Whether the last job got less rest than it should, so that one job at a time is too slow.</summary>
     public bool IsHurried { get; private set; }
 
@@ -26,7 +34,13 @@ internal sealed class Pace(CompactorOptions options)
     /// </summary>
     public async Task RestAsync(CompactionScope scope, TimeSpan took, int jobs)
     {
-        var (wanted, share) = (took.Ticks * RestsPerJob, scope.RestLeft.Ticks / jobs);
+        var (wanted, share) = (took.Ticks * RestsPerJob, Math.Max(0, scope.RestLeft.Ticks / jobs));
+        var slowWrites = options.SlowWrites();
+        if (Interlocked.Exchange(ref _slowWrites, slowWrites) != slowWrites && scope.RestLeft > -RestForBackfill)
+        {
+            share = wanted;
+        }
+
         var rest = TimeSpan.FromTicks(Math.Min(wanted, Math.Min(share, options.ClaimLease.Ticks / 4)));
         var isUrgent = options.IsUrgent();
         IsHurried = isUrgent || wanted > share;

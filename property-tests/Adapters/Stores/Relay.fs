@@ -13,18 +13,20 @@ type Relay(target: int, ?host: IPAddress) =
     let mutable listener: TcpListener | null = null
     let mutable bytesPerSecond = infinity
     let mutable drops = 0
+    let mutable resets = 0
 
     let forward (source: NetworkStream) (sink: NetworkStream) =
         task {
             let buffer, dropsAtStart = Array.zeroCreate<byte> 16_384, drops
+            let resetsAtStart = resets
             let mutable isOpen = true
 
             while isOpen do
                 let! count = source.ReadAsync(Memory buffer)
-                isOpen <- count > 0
+                isOpen <- count > 0 && resets = resetsAtStart
                 do! Task.Delay(TimeSpan.FromSeconds(float count / bytesPerSecond))
 
-                if drops = dropsAtStart then
+                if isOpen && drops = dropsAtStart then
                     do! sink.WriteAsync(ReadOnlyMemory(buffer, 0, count))
         }
 
@@ -71,6 +73,9 @@ type Relay(target: int, ?host: IPAddress) =
 
     /// Silently discards all further bytes of the open connections.
     member _.DropConnections() = drops <- drops + 1
+
+    /// Closes each open connection when it next carries bytes.
+    member _.ResetConnections() = resets <- resets + 1
 
     /// Accepts connections from now on, and drops those for which `loses` returns true.
     member _.Open(loses: unit -> bool) =

@@ -12,6 +12,7 @@ open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
 open Tansu.Engine
+open Tansu.Log
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Handlers.Desk
@@ -65,6 +66,49 @@ let private windows = [
         time.Advance(TimeSpan.FromSeconds 30.0)
         running |> List.iter _.TimeOut()
         Expect.equal (admitted waiting, admitted [ waiting[1] ]) (1, 1) "only the next in line"
+    }
+]
+
+/// Returns the produce window of a database, and a function that commits its admitted requests in the given time.
+let private ofDatabase () =
+    let time = ManualTime()
+
+    let window =
+        ProduceWindow.For(ReplicaOptions(EntryBacklog = TimeSpan.FromSeconds 2.0, TimeProvider = time))
+
+    let round (seconds: float) =
+        let slots = List.init 100 (fun _ -> window.Enter(int megabyte, false))
+        let running, waiting = List.splitAt (admitted slots) slots
+        waiting |> List.iter _.Dispose()
+        time.Advance(TimeSpan.FromSeconds seconds)
+        running |> List.iter _.Complete()
+        running.Length
+
+    window, time, round
+
+let private databaseWindows = [
+    test "a database's window doubles with each commit up to a few entries, and starts again after a pause" {
+        let _, time, round = ofDatabase ()
+        Expect.equal (List.init 7 (fun _ -> round 0.01)) [ 1; 4; 8; 16; 32; 34; 34 ] "megabytes per commit"
+        time.Advance(TimeSpan.FromSeconds 20.0)
+        Expect.equal (round 0.01) 3 "after the pause"
+    }
+
+    test "a database that becomes slow gets two seconds' worth" {
+        let _, _, round = ofDatabase ()
+        let mutable count = List.init 7 (fun _ -> round 0.01) |> List.last
+
+        for _ in 1..10 do
+            count <- round (float count / 4.0)
+
+        Expect.isTrue (count >= 8 && count <= 10) $"{count} MB in flight at 4 MB/s"
+    }
+
+    test "small requests and those for a data store pass a database's full window" {
+        let window, _, _ = ofDatabase ()
+        let slots = [ for bytes in [ 1_000_000; 100_000; 1000 ] -> window.Enter(bytes, false) ]
+        Expect.equal (slots |> List.map _.Admitted.IsCompleted) [ true; false; true ] "admitted"
+        Expect.isNull (window.Enter(1_000_000, true)) "the slot for a data store"
     }
 ]
 
@@ -140,18 +184,6 @@ let private retiredConnection =
             do! failsWith<ConnectionRetiredException> "the write" (fun () -> writing)
         })
 
-let private droppedPostgres =
-    testCaseTask "a dropped pool of PostgreSQL costs one failed write" (fun () ->
-        task {
-            let server = PostgresServer.shared.Value
-            let! database = server.NewDatabase()
-            use relay = new Relay(server.Port)
-            relay.Open(fun () -> false)
-            let url = server.Url(database).Replace($":{server.Port}", $":{relay.Port}")
-            use! store = PostgresStore.OpenAsync(url, patient, none)
-            do! survivesDrop relay store
-        })
-
 let private slowServer =
     test "a retry outwaits a server that only seemed dead, and raises the limit for a while" {
         let time, seconds = ManualTime(), (fun (count: float) -> TimeSpan.FromSeconds count)
@@ -209,11 +241,11 @@ let private partialFetch =
 let tests =
     testList "slow links" [
         yield! windows
+        yield! databaseWindows
         slowServer
         backpressure
         relayed "a dropped pool of S3 fails no write" patient (fun _ -> survivesDrop)
         retiredConnection
-        Tier.ci droppedPostgres
         Tier.all progressing
         Tier.all partialFetch
     ]

@@ -57,6 +57,9 @@ let tests =
         Tier.ci PostgresProviders.tests
         Tier.ci PostgresFunctions.tests
         Tier.ci PostgresLimits.tests
+        Tier.ci PostgresRetries.tests
+        Tier.ci PostgresReplication.tests
+        Tier.ci PostgresSlowLinks.tests
         Azure.tests
         AzureListings.tests
         AzureTokens.tests

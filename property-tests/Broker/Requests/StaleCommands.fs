@@ -63,7 +63,12 @@ type private Scene() =
 
     /// Ends a store request after this many seconds, or with a failure.
     member _.StoreTook(took: float option) =
-        store.OnEnded.Invoke(StoreRequestKind.Append, took |> Option.map seconds |> Option.toNullable)
+        store.OnEnded.Invoke(StoreRequestKind.Append, 0L, took |> Option.map seconds |> Option.toNullable)
+
+    /// Ends an upload of 2 MB that has just taken this many seconds.
+    member this.UploadTook(took: float) =
+        this.Run took
+        store.OnEnded.Invoke(StoreRequestKind.PutObject, 2_000_000L, seconds took)
 
     member this.StoreReportsTime() =
         storeClock.Report(storeClock.GetTimestamp(), world.Now) |> ignore
@@ -203,6 +208,22 @@ let tests =
             scene.StoreTook(Some 5.0)
             scene.OtherWrites()
             Expect.isTrue (scene.Stores ticket) "stored")
+
+        for case, usual, isBackground, isStored in
+            [
+                "that is as slow as its bytes explain", 1.5, false, true
+                "that hangs on a fast link", 0.05, false, false
+                "of merged records", 0.05, true, true
+            ] do
+            scene $"""{if isStored then "do not exist" else "are dropped"} after an upload {case}""" (fun scene ->
+                scene.UploadTook usual
+                scene.UploadTook usual
+                let ticket = scene.Admit 0.0
+                BackgroundTraffic.IsCurrent <- isBackground
+                scene.UploadTook 4.0
+                BackgroundTraffic.IsCurrent <- false
+                scene.OtherWrites()
+                Expect.equal (scene.Stores ticket) isStored "stored")
 
         scene "are not forwarded, even before any entry of the writer is known" (fun scene ->
             scene.Stall 7.0

@@ -43,6 +43,9 @@ let startPostgres () =
     server.Restart()
     run "shop" (guideBlock "sql" "CREATE TABLE")
 
+    // The tests create further tables, and Tansu has none in this database.
+    run "shop" "DROP PUBLICATION dbz_publication; CREATE PUBLICATION dbz_publication FOR ALL TABLES"
+
     {
         // A rollback would also undo the earlier statements of the same command.
         execute = fun sql -> run "shop" (sql.Replace("begin;", "commit; begin;"))

@@ -105,6 +105,24 @@ let private sharing =
                     Expect.equal uploads.Most expected "uploads at a time"
                 })
 
+        testCaseTask "while producers saturate a database, a pass runs one job at a time" (fun () ->
+            task {
+                let uploads, slowWrites = Uploads 1, ref 0L
+                let! one = openThrough uploads.Wrap options 0L (MemorySpace())
+
+                let yielding =
+                    CompactorOptions(
+                        MemoryBytes = 2400L,
+                        MostRest = TimeSpan.Zero,
+                        MergeMemory = MergeMemory 1_000_000L,
+                        Limits = { CompactionLimits.Default with MergeWidth = 100 },
+                        SlowWrites = Func<int64>(fun () -> Interlocked.Increment slowWrites)
+                    )
+
+                let! _ = passWith one yielding []
+                Expect.equal uploads.Most 1 "uploads at a time"
+            })
+
         testCaseTask "each other broker takes a share, without reading the log" (fun () ->
             task {
                 let space = MemorySpace()

@@ -5,6 +5,7 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
+open Tansu.Adapters.Threads
 open Tansu.Domain
 open Tansu.Log
 open Tansu.PropertyTests.Host
@@ -28,8 +29,43 @@ let private onObjectStore name (body: Fleet -> Task<unit>) =
             do! body fleet
         })
 
+let private slowDatabase =
+    testCaseTask "a writer with peers gives a slow database brief entries, but any single payload" (fun () ->
+        task {
+            use fleet = new Fleet()
+            let! one, links = fleet.Join()
+            let! _ = fleet.Join()
+
+            let options =
+                ReplicaOptions(EntryBacklog = TimeSpan.FromSeconds 2.0, Peers = links.Peers)
+
+            let uploader =
+                DataObjectUploader(
+                    one.blobs,
+                    "other",
+                    Guid.Empty,
+                    (fun () -> 0L),
+                    CommitMeasures(),
+                    options,
+                    CancellationToken.None
+                )
+
+            let queue =
+                CommandQueue<int, int>(options, uploader, WakeSignal TimeProvider.System)
+
+            for megabytes in [ 1; 1; 1; 3; 1; 1; 1; 1 ] do
+                let payload = Payload [| ReadOnlyMemory(Array.zeroCreate (megabytes * 1_000_000)) |]
+                queue.Add(PendingCommand<int, int>(1, payload, CommandChain(), false, 0L))
+
+            options.EntrySize.Note(8_000_000L, TimeSpan.FromSeconds 2.0)
+            Expect.equal (List.init 4 (fun _ -> queue.Take().Count)) [ 2; 1; 1; 2 ] "commands per entry at 4 MB/s"
+            Expect.equal options.EntrySize.SlowWrites 1L "slow writes"
+        })
+
 let tests =
     testList "record traffic" [
+        slowDatabase
+
         for case, writerRack, rack, objects in
             [
                 "the writer's zone", "a", "a", 0
