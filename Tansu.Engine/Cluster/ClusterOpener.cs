@@ -106,6 +106,11 @@ internal static class ClusterOpener
             OnSnapshot = bytes => options.OnSnapshot?.Invoke(bytes * identity.ShardCount),
         });
 
+        if (replicaOptions is { EntryBacklog: not null, Peers: { } linked })
+        {
+            replicaOptions.EntrySize.ShareWith(linked);
+        }
+
         // The entries of an object store are large, and should still fit into reused memory.
         var regions = store.Limits.DataObjectBytes > 0 ? RecordCache.Regions / 2 : RecordCache.Regions;
         var cache = new RecordCache(options.CacheBytes, regions)

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Links;
 using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
@@ -11,11 +12,14 @@ internal sealed class EntrySize
     /// <summary>A smaller write says nothing about the bandwidth.</summary>
     private const int LargeBytes = 256 * 1024;
 
+    private const string SlowService = "slow-write";
+
     private static readonly TimeSpan SlowTime = TimeSpan.FromMilliseconds(250);
 
     private volatile int _maxBytes = int.MaxValue;
     private volatile int _databaseBytes = int.MaxValue;
     private long _slowWrites;
+    private Peers? _peers;
 
     /// <summary>The payload that the store has lately taken in good time, in bytes.</summary>
     public int MaxBytes => _maxBytes;
@@ -26,6 +30,13 @@ internal sealed class EntrySize
     /// <summary>The count of large and slow writes, which grows while producers saturate a database.</summary>
     public long SlowWrites => Interlocked.Read(ref _slowWrites);
 
+    /// <summary>Counts the slow writes of linked brokers too. Older brokers ignore the message.</summary>
+    public void ShareWith(Peers peers)
+    {
+        _peers = peers;
+        peers.Listen(SlowService, (_, _) => Interlocked.Increment(ref _slowWrites));
+    }
+
     /// <summary>Notes an append or an upload that has succeeded.</summary>
     public void Note(long bytes, TimeSpan took)
     {
@@ -33,7 +44,15 @@ internal sealed class EntrySize
         if (bytes >= LargeBytes)
         {
             _databaseBytes = (int)Math.Clamp(bytes / took.TotalSeconds / 2, 2 * LargeBytes, int.MaxValue);
-            Interlocked.Add(ref _slowWrites, took >= SlowTime ? 1 : 0);
+        }
+
+        if (bytes >= LargeBytes && took >= SlowTime)
+        {
+            Interlocked.Increment(ref _slowWrites);
+            foreach (var peer in _peers?.Linked ?? [])
+            {
+                peer.Send(SlowService, ReadOnlySpan<byte>.Empty);
+            }
         }
     }
 }

@@ -34,7 +34,7 @@ let private slowDatabase =
         task {
             use fleet = new Fleet()
             let! one, links = fleet.Join()
-            let! _ = fleet.Join()
+            let! _, otherLinks = fleet.Join()
 
             let options =
                 ReplicaOptions(EntryBacklog = TimeSpan.FromSeconds 2.0, Peers = links.Peers)
@@ -57,9 +57,12 @@ let private slowDatabase =
                 let payload = Payload [| ReadOnlyMemory(Array.zeroCreate (megabytes * 1_000_000)) |]
                 queue.Add(PendingCommand<int, int>(1, payload, CommandChain(), false, 0L))
 
+            let atOther = EntrySize()
+            atOther.ShareWith otherLinks.Peers
+            options.EntrySize.ShareWith links.Peers
             options.EntrySize.Note(8_000_000L, TimeSpan.FromSeconds 2.0)
             Expect.equal (List.init 4 (fun _ -> queue.Take().Count)) [ 2; 1; 1; 2 ] "commands per entry at 4 MB/s"
-            Expect.equal options.EntrySize.SlowWrites 1L "slow writes"
+            do! eventually "the other broker knows of the slow write" (fun () -> atOther.SlowWrites = 1L)
         })
 
 let tests =
