@@ -35,7 +35,7 @@ public sealed class StoreMeasures(TimeProvider clock)
     /// <summary>Follow the reads and the writes of entries and objects.</summary>
     internal (IRequestWatch? Reads, IRequestWatch? Writes) Watches { get; set; }
 
-    /// <summary>Receives each request's bytes and duration, or null for a failure, before its caller continues.</summary>
+    /// <summary>Receives a request's bytes and duration, or null for a failure, before the caller continues.</summary>
     internal Action<StoreRequestKind, long, TimeSpan?>? OnEnded { get; set; }
 
     /// <summary>All kinds of requests.</summary>

@@ -91,7 +91,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// </summary>
     public bool IsInDoubt => Volatile.Read(ref _failuresBeforeFind) != Volatile.Read(ref _failures);
 
-    /// <summary>Runs a piece of work that may be abandoned at any point, and repeats it after isolated failures.</summary>
+    /// <summary>Runs work that may be abandoned at any point, and repeats it after isolated failures.</summary>
     /// <param name="request">The work's size and direction. Its key describes the work in error messages.</param>
     /// <param name="run">The work, which gets a connection from the pool.</param>
     /// <param name="cancellationToken">Abandons the work.</param>
