@@ -55,6 +55,8 @@ service:
   # The node ports for Kafka clients and the schema registry. Required for NodePort.
   nodePort: 0
   registryNodePort: 0
+  # The time until a LoadBalancer uses a new pod, up to 540. An upgrade keeps an old pod for at least this long.
+  registrationSeconds: 180
   # The CIDR ranges allowed to connect to a LoadBalancer. Defaults to all.
   loadBalancerSourceRanges: []
   # Local preserves client addresses; Cluster hides them. Defaults to Local for LoadBalancer and Cluster for NodePort.

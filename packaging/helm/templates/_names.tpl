@@ -63,3 +63,16 @@ labels: {{- include "tansu.labels" . | nindent 2 }}
 {{- define "tansu.bootstrap" -}}
 {{ include "tansu.protocol" . }}://{{ include "tansu.address" . }}
 {{- end -}}
+
+{{/* Spreads an upgrade, so that an old pod serves until the load balancer uses the first new one. */}}
+{{- define "tansu.minReadySeconds" -}}
+{{- /* An upgrade with --reuse-values has no defaults for values that are newer than its release. */ -}}
+{{- $seconds := ternary (dig "registrationSeconds" 180 .Values.service) 0 (eq .Values.service.type "LoadBalancer") -}}
+{{- $pods := .Values.replicas -}}
+{{- if and $seconds .Values.autoscaling.enabled -}}
+  {{- /* Pacing a scaled-up release by its minimum would exceed the timeout of helm upgrade --wait. */ -}}
+  {{- $running := lookup "apps/v1" "Deployment" .Release.Namespace (include "tansu.name" .) -}}
+  {{- $pods = max .Values.autoscaling.minReplicas (dig "spec" "replicas" 0 $running) -}}
+{{- end -}}
+{{ max 5 (ceil (divf $seconds (max 1 $pods))) }}
+{{- end -}}

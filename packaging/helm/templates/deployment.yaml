@@ -10,7 +10,7 @@ spec:
     matchLabels: {{- include "tansu.selector" . | nindent 6 }}
   strategy:
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
-  minReadySeconds: 5
+  minReadySeconds: {{ include "tansu.minReadySeconds" . }}
   template:
     metadata:
       labels: {{- merge (include "tansu.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}

@@ -40,3 +40,8 @@ spec:
   selector: {{- include "tansu.selector" . | nindent 4 }}
   ports:
     - { name: metrics, port: 9100, targetPort: metrics }
+    {{- /* Istio's sidecars encrypt a connection to a pod's address only if a headless Service lists its port. */}}
+    - { name: links, port: 9096, targetPort: links, appProtocol: tcp }
+    {{- if eq .Values.advertise "pod" }}
+    - { name: kafka, port: 9092, targetPort: kafka, appProtocol: tcp }
+    {{- end }}

@@ -21,6 +21,7 @@ let private template = "helm template tansu \"$CHART\" --kube-version 1.34.0"
 let private upgrade = "helm upgrade --install tansu \"$CHART\""
 let private oneValue = "--set store.url=s3://bucket/prefix"
 let private allFeatures = "--values \"$FILES/all-features.yaml\""
+let private balanced = "service.type=LoadBalancer,service.host=balancer"
 
 let private refusesWithAdvice (cluster: Cluster) =
     for values, advice in
@@ -60,7 +61,11 @@ let private isValid (cluster: Cluster) =
     for values, expected in
         [
             "service.type=NodePort,service.host=nodes,service.nodePort=30092", [ "://nodes:30092"; "nodePort: 30092" ]
-            "service.type=LoadBalancer,service.host=balancer", [ "externalTrafficPolicy: Local" ]
+            balanced, [ "externalTrafficPolicy: Local"; "minReadySeconds: 60\n" ]
+            $"{balanced},replicas=1", [ "minReadySeconds: 180\n" ]
+            $"{balanced},service.registrationSeconds=0", [ "minReadySeconds: 5\n" ]
+            $"{balanced},service.registrationSeconds=null", [ "minReadySeconds: 60\n" ]
+            $"{balanced},autoscaling.enabled=true,autoscaling.minReplicas=7", [ "minReadySeconds: 26\n" ]
             "autoscaling.enabled=true", [ "BALANCE_CONNECTIONS" ]
             "fullnameOverride=kafka", [ "://kafka.shop.svc:9092"; "name: kafka-metrics" ]
             "store.standbyUrl=s3://eu?env=EU,store.standbyExistingSecret=eu", [ "STANDBY_STORE"; "prefix: EU_" ]
@@ -127,6 +132,20 @@ let private newStore (cluster: Cluster) =
     cluster.Do $"kubectl create secret generic {database} --from-literal 'PGPASSWORD={password}'"
     $"--set store.url=postgres://postgres@127.0.0.1:{server.Port}/{database},store.existingSecret={database}"
 
+/// A service mesh encrypts connections to a pod's address only on these ports.
+let private headlessPorts (cluster: Cluster) = [
+    for port in items "ports" (cluster.Get "service/tansu-metrics").["spec"] -> text "port" port
+]
+
+let private pacesUpgrades (cluster: Cluster) =
+    let pace () =
+        text "spec/minReadySeconds" (cluster.Get "deployment/tansu")
+
+    Expect.equal (pace ()) "5" "without a load balancer"
+    cluster.Do "kubectl scale deployment/tansu --replicas 12"
+    cluster.Do $"{upgrade} {oneValue} --set {balanced},autoscaling.enabled=true"
+    Expect.equal (pace ()) "15" "twelve pods share the time of registration"
+
 let private lifeOfARelease () =
     use cluster = Cluster.Start()
     refusesWithAdvice cluster
@@ -137,6 +156,8 @@ let private lifeOfARelease () =
     Expect.equal (text "spec/template/spec/containers/0/image" deployment) $"tansu:{Release.version}" "the image"
     Expect.stringContains (cluster.Run "helm list") $"tansu-{Release.version}" "the chart's version"
     Expect.equal (text "spec/template/spec/volumes" deployment) "" "volumes"
+    Expect.equal (headlessPorts cluster) [ "9100"; "9096" ] "the ports of pod addresses"
+    pacesUpgrades cluster
     let login = "admin:" + (cluster.Secret "tansu-admin")["password"]
 
     // The password outlives the release, as the store does.
@@ -168,6 +189,7 @@ let private lifeOfARelease () =
         selectorsMatch cluster pod)
 
     cluster.Do $"{upgrade} {newStore cluster} --set advertise=pod,auth.enabled=false"
+    Expect.contains (headlessPorts cluster) "9092" "clients connect to pod addresses"
 
     withPods cluster "tansu.shop.svc" "in-zone-b" "http" login (fun pod ->
         let settings =
