@@ -1,6 +1,7 @@
 # Alert rules for Prometheus. docs/operations/monitoring.md explains the metrics.
 # Each runbook_url is relative to the repository: prefix it with the address at which your team reads the docs.
 # The labels cluster, namespace, job and app keep clusters apart. A target needs only one of them.
+# A rate stays high for its whole range after an incident, so each is paired with a condition that ends sooner.
 groups:
   - name: tansu
     rules:
@@ -40,21 +41,31 @@ groups:
           summary: "The cluster has a {{ $labels.kind }} problem; run tansu cluster for its cause and remedy"
           runbook_url: docs/operations/runbook.md#check-cluster-health
       - alert: TansuStoreFails
-        expr: sum by (cluster, namespace, job, app, instance) (rate(tansu_store_errors_total[5m])) > 0.1
-        for: 5m
+        # The broker's verdict ignores isolated errors at any request rate, and covers a store that only hangs.
+        expr: >-
+          group by (cluster, namespace, job, app, instance) (
+            tansu_problems{kind=~"store|writes"} > 0
+            or tansu_problem_start_time_seconds{kind="space", cause="full"})
+        for: 1m
         labels: { severity: critical }
         annotations:
           summary: "Storage requests from {{ $labels.instance }} are failing"
           runbook_url: docs/operations/runbook.md#diagnose-storage-failures
       - alert: TansuStoreThrottled
-        expr: sum by (cluster, namespace, job, app, store) (rate(tansu_store_failures_total{cause="throttled"}[5m])) > 0.1
+        expr: >-
+          sum by (cluster, namespace, job, app, store) (rate(tansu_store_failures_total{cause="throttled"}[3m])) > 0.1
+          and on (cluster, namespace, job, app) tansu_problems{kind=~"store|writes|data-store"} > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The {{ $labels.store }} store is throttling requests"
           runbook_url: docs/operations/runbook.md#diagnose-s3-throttling
       - alert: TansuCommitsSlow
-        expr: histogram_quantile(0.99, sum by (cluster, namespace, job, app, le, log) (rate(tansu_commit_wait_seconds_bucket[5m]))) > 1
+        expr: >-
+          histogram_quantile(0.99,
+            sum by (cluster, namespace, job, app, le, log) (rate(tansu_commit_wait_seconds_bucket[3m]))) > 1
+          unless histogram_quantile(0.99,
+            sum by (cluster, namespace, job, app, le, log) (rate(tansu_commit_wait_seconds_bucket[1m]))) <= 1
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -62,8 +73,9 @@ groups:
           runbook_url: docs/operations/runbook.md#diagnose-slow-commits
       - alert: TansuConflicts
         expr: >-
-          sum by (cluster, namespace, job, app, log) (rate(tansu_commit_conflicts_total[5m]))
-          > 0.5 * sum by (cluster, namespace, job, app, log) (rate(tansu_commit_seconds_count[5m]))
+          sum by (cluster, namespace, job, app, log) (rate(tansu_commit_conflicts_total[3m]))
+          > 0.5 * sum by (cluster, namespace, job, app, log) (rate(tansu_commit_seconds_count[3m]))
+          unless sum by (cluster, namespace, job, app, log) (rate(tansu_commit_conflicts_total[1m])) == 0
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -116,7 +128,13 @@ groups:
           summary: "Memory is nearly full, and client {{ $labels.client }} of {{ $labels.user }} has created {{ $value }} {{ $labels.kind }}"
           runbook_url: docs/operations/runbook.md#diagnose-memory-pressure
       - alert: TansuStandbyBehind
-        expr: max by (cluster, namespace, job, app) (tansu_standby_lag_seconds) > 60
+        # The lag also grows while the primary accepts no writes, but a failover loses nothing of that time.
+        expr: >-
+          max by (cluster, namespace, job, app) (tansu_standby_lag_seconds) > 60
+          unless (
+            max by (cluster, namespace, job, app) (tansu_standby_lag_seconds)
+            < 60 + time() - min by (cluster, namespace, job, app) (tansu_problem_start_time_seconds{kind="writes"})
+            and sum by (cluster, namespace, job, app) (rate(tansu_commit_seconds_count[3m])) == 0)
         for: 5m
         labels: { severity: critical }
         annotations:

@@ -386,7 +386,7 @@ let tests =
             let folder = $"{Machine.repository}/property-tests/EndToEnd/OnCall"
 
             let ran =
-                (RealBroker.runBy [ promtool ] folder [] (words "test rules alerts-test.yml")).Result
+                (RealBroker.runBy [ promtool ] folder [] (words "test rules alerts-test.yml incidents-test.yml")).Result
 
             Expect.equal ran.exitCode 0 (ran.output + ran.error)
     ]

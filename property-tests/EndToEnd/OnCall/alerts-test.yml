@@ -31,7 +31,7 @@ tests:
       - { series: 'up{job="tansu"}', values: 0+0x70 }
       - { series: 'tansu_problems{job="tansu",instance="a",kind="tables"}', values: 1+0x70 }
       - { series: 'tansu_problems{job="tansu",instance="b",kind="tables"}', values: 1+0x70 }
-      - { series: 'tansu_store_errors_total{instance="a"}', values: 0+60x70 }
+      - { series: 'tansu_problems{instance="a",kind="writes"}', values: 0+0x60 1+0x9 }
       - { series: 'tansu_store_failures_total{store="log",cause="throttled"}', values: 0+60x70 }
       - { series: 'tansu_commit_wait_seconds_bucket{log="shard-0",le="5"}', values: 0+50x70 }
       - { series: 'tansu_commit_wait_seconds_bucket{log="shard-0",le="+Inf"}', values: 0+100x70 }
@@ -75,7 +75,7 @@ tests:
           - { labels: '{alertname="TansuStandbyBehind"}', value: 1 }
           - { labels: '{alertname="TansuBackupOld"}', value: 1 }
       - { expr: 'ALERTS{severity!~"critical|warning"}', eval_time: 70m, exp_samples: [] }
-      - expr: count by (kind, severity) (ALERTS{alertname="TansuProblem"})
+      - expr: count by (kind, severity) (ALERTS{alertname="TansuProblem",alertstate="firing"})
         eval_time: 70m
         exp_samples:
           - { labels: '{kind="damage",severity="critical"}', value: 1 }
