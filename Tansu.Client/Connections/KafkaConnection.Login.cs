@@ -82,7 +82,9 @@ internal sealed partial class KafkaConnection
         catch (OperationCanceledException) when (deadline.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
         {
             var isInHandshake = options.Tls is not null && connection._tls is null && connection._socket is not null;
-            var hint = isInHandshake ? " during the TLS handshake; this may be a plaintext listener" : "";
+            var hint = isInHandshake
+                ? " during the TLS handshake; the broker is starting or stalled, or this is a plaintext listener"
+                : "";
             await connection.DisposeAsync();
             throw new KafkaClientException($"cannot reach {address.Text}: timed out{hint}", isRetriable: true);
         }
@@ -112,7 +114,7 @@ internal sealed partial class KafkaConnection
             await connection.DisposeAsync();
             throw new KafkaClientException(
                 $"{address.Text} closed the connection right after the TLS handshake; it may require a client "
-                + "certificate, or a different one (ssl.keystore.location). Check the broker's log",
+                + "certificate, or a different one (ssl.keystore.location), or be unavailable. Check the broker's log",
                 isRetriable: true,
                 lost);
         }

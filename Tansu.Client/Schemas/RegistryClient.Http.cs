@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Http.Headers;
+using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using System.Text.Json;
@@ -143,7 +144,8 @@ internal sealed partial class RegistryClient : IDisposable
                     {
                         var hint = failure.HttpRequestError switch
                         {
-                            HttpRequestError.SecureConnectionError => TrustHint,
+                            HttpRequestError.SecureConnectionError
+                                when failure.InnerException is AuthenticationException => TrustHint,
                             HttpRequestError.ConnectionError => AddressHint,
                             _ => "",
                         };

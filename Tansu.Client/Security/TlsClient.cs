@@ -116,7 +116,8 @@ internal sealed class TlsClient
     {
         AuthenticationException { InnerException: null } =>
             "the server does not speak TLS; this may be a plaintext listener",
-        IOException => "it closed the connection during the handshake; this may be a plaintext listener",
+        IOException =>
+            "it closed the connection during the handshake; the broker is unavailable, or this is a plaintext listener",
         _ => failure.GetBaseException().Message.TrimEnd('.'),
     };
 

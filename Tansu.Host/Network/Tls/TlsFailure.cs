@@ -15,7 +15,7 @@ internal static partial class TlsFailure
     /// <summary>The first byte of a TLS record with an alert.</summary>
     private const byte Alert = 21;
 
-    /// <summary>Returns the cause; empty if the client has gone before it sent anything, as health checks do.</summary>
+    /// <summary>Returns the cause; empty if the client has gone before any response, as health checks do.</summary>
     /// <param name="error">The error of SslStream.</param>
     /// <param name="transport">The connection's bytes.</param>
     /// <param name="certificate">The broker's certificate, if the client got so far.</param>
@@ -27,8 +27,8 @@ internal static partial class TlsFailure
             return refusal;
         }
 
-        // Some clients say goodbye before they have said hello.
-        if (transport.FirstBytes is [Alert, ..])
+        // Some clients say goodbye before they have said hello. Others time out while the broker waits for its store.
+        if (transport.FirstBytes is [Alert, ..] || transport.HasLeftUnanswered)
         {
             return "";
         }
@@ -55,15 +55,15 @@ internal static partial class TlsFailure
     /// <summary>Returns the first cause of an error.</summary>
     public static Exception Innermost(Exception error) => error.GetBaseException();
 
-    // Node.js sends no alert if it does not trust the broker.
+    // Node.js sends no alert if it does not trust the broker, but neither does a client that times out.
     private static string GoneWithoutReason(ServerCertificate? certificate) => certificate switch
     {
         null => "the client aborted the TLS handshake without a reason",
         { Expired: { } expired } =>
             $"the client aborted the TLS handshake, and the broker's certificate has expired: {expired}",
         _ =>
-            "the client aborted the TLS handshake without a reason; check that it trusts the broker's CA and that the "
-            + "certificate matches the address it connects to",
+            "the client aborted the TLS handshake without a reason; it may have timed out or shut down. If it never "
+            + "connects, check that it trusts the broker's CA and that the certificate matches the address it uses",
     };
 
     private static string NotTls(byte[] first) => first switch

@@ -23,6 +23,7 @@ internal sealed class TlsTransport(Socket socket, Receiver receiver, SemaphoreSl
     private int _headerBytes;
     private int _recordBytesLeft;
     private bool _isReadable;
+    private bool _hasAnswered;
     private volatile bool _isWithinRecord;
     private volatile bool _isHandshakeOver;
     private long _waitedTicks;
@@ -33,6 +34,11 @@ internal sealed class TlsTransport(Socket socket, Receiver receiver, SemaphoreSl
 
     /// <summary>Whether the client has closed its side of the connection.</summary>
     public bool IsEnded { get; private set; }
+
+    /// <summary>
+    /// Whether the client had left before the broker sent its certificate, as when it timed out during a stall.
+    /// </summary>
+    public bool HasLeftUnanswered { get; private set; }
 
     /// <summary>Whether the client has sent a part of a TLS record.</summary>
     public bool IsWithinRecord => _isWithinRecord;
@@ -93,6 +99,13 @@ internal sealed class TlsTransport(Socket socket, Receiver receiver, SemaphoreSl
 
     public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
     {
+        if (!_hasAnswered)
+        {
+            // A client sends nothing between its hello and the response, except to end the connection.
+            _hasAnswered = true;
+            HasLeftUnanswered = socket.Poll(TimeSpan.Zero, SelectMode.SelectRead);
+        }
+
         while (!buffer.IsEmpty)
         {
             buffer = buffer[await socket.SendAsync(buffer, SocketFlags.None, cancellationToken).ConfigureAwait(false)..];

@@ -412,6 +412,19 @@ let private raw (server: Server) (bytes: byte array) : unit -> Task<unit> =
             do! client.ExpectClosed()
         }
 
+/// Connects, and sends only the first message of a handshake.
+let private sendHello (server: Server) =
+    use written = new MemoryStream()
+    use client = new SslStream(written, true)
+    Expect.throwsT<IOException> (fun () -> client.AuthenticateAsClient "localhost") "the stream has no response"
+
+    let socket =
+        new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
+
+    socket.Connect(IPAddress.Loopback, server.Listener.Endpoint.Port)
+    socket.Send(written.ToArray()) |> ignore
+    socket
+
 let private failures =
     testList "connections that fail" [
         for name, bytes, reason in
@@ -495,6 +508,51 @@ let private failures =
                 (client :> IDisposable).Dispose()
                 do! eventually "the connection is gone" (fun () -> server.Listener.ConnectionCount = 0)
                 Expect.isEmpty (warnings server) "lines"
+            }
+
+        testCaseTask "a client that times out before a stalled broker responds gets no advice about its CA"
+        <| fun () ->
+            task {
+                use files = new Files()
+                let loaded = TaskCompletionSource<ServerTls>()
+
+                use server =
+                    serverWith files (ofLocalhost ()) id (fun tls ->
+                        loaded.SetResult tls
+                        plainOptions tls)
+
+                let handshakes = loaded.Task.Result.Handshakes
+                let places = handshakes.CurrentCount
+
+                for _ in 1..places do
+                    handshakes.Wait()
+
+                use socket = sendHello server
+                do! eventually "connected" (fun () -> server.Listener.ConnectionCount = 1)
+                socket.Close()
+                handshakes.Release places |> ignore
+                do! eventually "the connection is gone" (fun () -> server.Listener.ConnectionCount = 0)
+                Expect.isEmpty (warnings server) "lines"
+            }
+
+        testCaseTask "a client that leaves without an alert after it has seen the certificate gets that advice"
+        <| fun () ->
+            task {
+                use files = new Files()
+                use server = serverWith files (ofLocalhost ()) id plainOptions
+
+                let leave () =
+                    task {
+                        use socket = sendHello server
+
+                        let! _ =
+                            socket.ReceiveAsync(ArraySegment(Array.zeroCreate<byte> 1)).WaitAsync patience
+
+                        ()
+                    }
+
+                let! line = lineAfter server leave
+                Expect.stringContains line "If it never connects, check that it trusts the broker's CA" "why"
             }
 
         testCaseTask "clients that stall in the handshake keep nobody from connecting, and lose their connections"

@@ -175,7 +175,14 @@ internal static class S3Errors
 
         if (Find<HttpRequestException>(error) is { HttpRequestError: HttpRequestError.SecureConnectionError } insecure)
         {
-            return $"the TLS handshake with {settings.Where} failed ({OneLine(insecure.GetBaseException().Message)}); "
+            var reason = OneLine(insecure.GetBaseException().Message);
+            if (Find<AuthenticationException>(insecure) is null)
+            {
+                return $"the connection to {settings.Where} was lost during the TLS handshake ({reason}); check the "
+                    + "network, and the endpoint's scheme (https or http) and port.";
+            }
+
+            return $"the TLS handshake with {settings.Where} failed ({reason}); "
                 + "check the endpoint's scheme (https or http), port and certificate. To trust its CA, "
                 + (settings.Trust is null
                     ? "install this system's package of CA certificates, or set SSL_CERT_FILE."

@@ -62,6 +62,17 @@ let private aws = [
         Expect.isNonEmpty mock.Keys "the cluster"
     }
 
+    test "only a failed verification leads to advice about CAs, and a lost connection does not" {
+        let advice (cause: exn) =
+            let failure =
+                Net.Http.HttpRequestException(Net.Http.HttpRequestError.SecureConnectionError, "no TLS", cause)
+
+            S3Errors.Describe(s3 "AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b AWS_REGION=auto", failure)
+
+        Expect.stringContains (advice (Security.Authentication.AuthenticationException())) "its CA" "untrusted"
+        Expect.isFalse ((advice (IOException "Connection reset by peer")).Contains "CA") "an outage"
+    }
+
     test "the SDK's defaults and retry modes have no effect" {
         use scratch = new Scratch()
         use mock = new S3Mock(ordinary)
