@@ -36,6 +36,7 @@ internal static class StandbyWork
         {
             const string Remedy = "Run `tansu standby status` and check this broker's log.";
             problems.Add("standby", () => standby is { IsFollowing: true, Status: var status }
+                && !WaitsForPrimary(cluster, status)
                 && ProblemOf(status) is { } text
                     ? new ProblemReport("standby", text, Remedy).CausedBy(status.Failure)
                     : null);
@@ -118,6 +119,11 @@ internal static class StandbyWork
 
     private static StandbyKeeper KeeperOf(Cluster cluster) => cluster.Standby
         ?? throw OperationRefusal.Of("this broker has no standby: start all brokers with --standby-store");
+
+    /// <summary>Whether only the primary's outage, which is a problem of its own, makes the lag grow.</summary>
+    private static bool WaitsForPrimary(Cluster cluster, StandbyStatus status) =>
+        status.Problem == StandbyStatus.PrimaryFails
+        || (status.Problem == "" && cluster.LogStoreMonitor is { IsFailing: true });
 
     private static string? ProblemOf(StandbyStatus status) =>
         status is { Problem: "", LagMs: < BehindMs } ? null

@@ -664,10 +664,12 @@ public sealed class Cluster : IAsyncDisposable
             OnNotice = _options.OnNotice,
         });
         var turn = new PassTurn(_options.PassInterval, _runner.Stopping(Stage.Housekeeping));
-        return new(FollowedOf(logs), stores, Peers, _options.Clients, turn, following, _options)
+        return new(FollowedOf(logs), stores, Peers, _options.Clients, turn, following, IsPrimaryFailing, _options)
         {
             Clock = logs.ShardOpener.Clock,
         };
+
+        bool IsPrimaryFailing() => LogStoreMonitor is { IsSuspect: true };
     }
 
     /// <summary>Connects the events that wake jobs, starts the jobs, and opens the links.</summary>

@@ -28,6 +28,9 @@ public sealed class RequestMonitor
     /// <summary>The start of the latest incident.</summary>
     public DateTimeOffset Since { get; private set; }
 
+    /// <summary>Whether the most recent request has failed.</summary>
+    internal bool HasLatestFailed => _outcomes.IsFailing;
+
     /// <summary>Whether a full store is reported and probed elsewhere.</summary>
     internal bool IgnoresFull { get; init; }
 

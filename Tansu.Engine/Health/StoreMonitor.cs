@@ -27,6 +27,9 @@ public sealed class StoreMonitor
     /// <summary>Whether reads or writes are failing.</summary>
     public bool IsFailing => (Reads.Failure ?? Writes.Failure) is not null;
 
+    /// <summary>Whether the store is failing, or its latest read has failed. A verdict takes some seconds.</summary>
+    public bool IsSuspect => IsFailing || Reads.HasLatestFailed;
+
     /// <summary>Evaluates the requests, and returns whether a verdict changed. Call it once per second.</summary>
     public bool Sample() => Reads.Sample() | Writes.Sample();
 }

@@ -62,10 +62,11 @@ public sealed partial class StandbyKeeper
         IClientConnections? clients,
         PassTurn turn,
         FollowOptions following,
+        Func<bool> isPrimaryFailing,
         CommonOptions options)
     {
         (_cluster, Stores, _peers, _clients, _turn, _options) = (cluster, stores, peers, clients, turn, options);
-        _progress = new(stores.Other.Name, following.NowMs, options);
+        _progress = new(stores.Other.Name, following.NowMs, options) { IsPrimaryFailing = isPrimaryFailing };
         _watch = new(cluster, stores, following.Upkeep?.Room);
         _following = following with { OnCopied = _progress.OnCopied, OnCompared = _progress.OnCompared };
         _links = peers is null ? null : new StandbyLinks(peers, StoreUrl.AddressOf(stores.Other.Name));

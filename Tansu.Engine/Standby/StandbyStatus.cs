@@ -12,6 +12,9 @@ namespace Tansu.Engine.Standby;
 /// <param name="Problem">The failure of the last round or audit, without secrets; empty for none.</param>
 public sealed record StandbyStatus(long MomentMs, long LagMs, long CopiedBytes, bool IsCopying, string Problem)
 {
+    /// <summary>The <see cref="Problem"/> while the standby is not at fault.</summary>
+    public const string PrimaryFails = "Replication is paused until the primary store recovers.";
+
     /// <summary>The time since the standby was last read and found intact, in milliseconds; null if unknown.</summary>
     public long? AgeMs { get; init; }
 

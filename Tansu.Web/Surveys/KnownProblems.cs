@@ -151,10 +151,14 @@ internal static class KnownProblems
                 ? "Cluster state reached its memory limit: changes were rejected in the last five minutes."
                 : state.IsLastingLarge ? "Cluster state is approaching its memory limit."
                 : null);
+
+        // Jobs fail with the store, and the name of one, such as the standby's, would point to the wrong cause.
         problems.Add(
             "jobs",
             "The broker keeps retrying. See its log for the cause.",
-            () => cluster.FailingJobs is [_, ..] names ? $"Background jobs are failing: {string.Join(", ", names)}." : null);
+            () => cluster.LogStoreMonitor is not { IsFailing: true } && cluster.FailingJobs is [_, ..] names
+                ? $"Background jobs are failing: {string.Join(", ", names)}."
+                : null);
         problems.Add(
             OfTables,
             "Run `tansu lake status` to see the cause.",

@@ -155,7 +155,10 @@ internal sealed class StandbyAudit(
         var begun = options.TimeProvider.GetTimestamp();
         var auditing = AuditAsync(AuditDepth.Inventory, onRead: null);
         await auditing.Settled();
-        if (auditing.Exception?.InnerException is { } failure && Followed is not null && !token.IsCancellationRequested)
+
+        // An inventory reads the primary too. The probes, which read only the standby, still report its outage.
+        if (auditing.Exception?.InnerException is { } failure && Followed is not null && !token.IsCancellationRequested
+            && !progress.IsOfPrimary(failure))
         {
             progress.OnAuditFailed(failure);
         }

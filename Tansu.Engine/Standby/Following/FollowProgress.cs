@@ -19,6 +19,7 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
     private volatile StoreFailure? _roundFailure;
     private volatile StoreFailure? _auditFailure;
     private volatile bool _isProbing;
+    private volatile bool _wasPrimaryFailing;
     private long _intactAtMs;
     private volatile bool _isCurrent;
     private long _currentAtMs = startedAtMs;
@@ -28,6 +29,9 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
 
     /// <summary>The rounds that may still fail before tables are written without a comparison of the stores.</summary>
     private volatile int _roundsToCompare = 3;
+
+    /// <summary>Whether the broker's own store is failing. Rounds read it, and so fail too.</summary>
+    public Func<bool> IsPrimaryFailing { get; init; } = static () => false;
 
     /// <summary>Whether the last round has failed.</summary>
     public bool HasProblem => _problem.Length > 0;
@@ -46,8 +50,10 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
             momentMs = Math.Min(momentMs, intactAtMs);
         }
 
-        var problem = _problem.Length > 0 ? _problem : observed;
-        var failure = _problem.Length > 0 ? _roundFailure
+        // An outage of the primary must not hide one of the standby, which decides about a failover.
+        var ofRound = _problem == StandbyStatus.PrimaryFails && observed.Length > 0 ? "" : _problem;
+        var problem = ofRound.Length > 0 ? ofRound : observed;
+        var failure = ofRound.Length > 0 ? _roundFailure
             : _auditProblem == Unreadable ? _auditFailure
             : observed == Unreadable ? StoreFailure.Timeout
             : null;
@@ -120,7 +126,15 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
     /// <summary>Notes that no round is needed.</summary>
     public void OnNoNews(long nowMs) => (_currentAtMs, _momentMs, _isCurrent) = (nowMs, nowMs, true);
 
-    public void OnRoundBegun() => _isCurrent = false;
+    public void OnRoundBegun()
+    {
+        _isCurrent = false;
+        _wasPrimaryFailing = IsPrimaryFailing();
+    }
+
+    /// <summary>Whether an outage of the primary explains a failure. A timeout may outlast that outage.</summary>
+    public bool IsOfPrimary(Exception failure) => failure is StoreUnavailableException or TimeoutException
+        && (IsPrimaryFailing() || (_wasPrimaryFailing && failure is TimeoutException));
 
     /// <summary>Notes the standby's last cut, which a round that fails may still have learnt.</summary>
     public void OnCut(long cutMs) =>
@@ -141,6 +155,18 @@ internal sealed class FollowProgress(string standby, long startedAtMs, CommonOpt
     public void OnFailure(Exception failure)
     {
         _roundsToCompare = failure is StoreUnavailableException or TimeoutException ? _roundsToCompare - 1 : 0;
+
+        if (IsOfPrimary(failure))
+        {
+            if (_problem != StandbyStatus.PrimaryFails)
+            {
+                options.OnNotice?.Invoke(StandbyStatus.PrimaryFails);
+            }
+
+            _roundFailure = null;
+            _problem = StandbyStatus.PrimaryFails;
+            return;
+        }
 
         // A store's own words may name its user or access key, so only the log gets them.
         var isGone = failure is MissingException;
