@@ -42,9 +42,9 @@ let private gauge (name: string) (ports: Ports) =
     MetricsText.parse (scrape ports) |> Map.tryFind name |> Option.defaultValue 0.0
 
 /// The cluster of a program, such as `RealBroker.tansu`. `Start` fills it, which takes about half a minute.
-type UsedCluster(program: string list) =
+type UsedCluster(program: string list, bucket: S3MockOptions) =
     let scratch = new Scratch()
-    let mock = new S3Mock(ordinary)
+    let mock = new S3Mock(bucket)
     let ports = List.init 3 (fun _ -> freePorts ())
     let running = Array.zeroCreate<RealBroker> ports.Length
     let started = ResizeArray<RealBroker>()

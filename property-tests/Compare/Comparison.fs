@@ -13,6 +13,7 @@ open Tansu.PropertyTests.Compare.Shell
 open Tansu.PropertyTests.Compare.Stories
 open Tansu.PropertyTests.EndToEnd.Clients
 open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Stores
 open Tansu.PropertyTests.UsedCluster
 
 /// Runs each job on a thread of its own, and waits for all of them even if one fails.
@@ -34,8 +35,16 @@ let private transcriptPath =
 type private Run(programs: Both<Program>, showProgress: string list -> unit) =
     let began = DateTimeOffset.UtcNow
 
+    /// A release may pass everyday errors on to its clients, at random. The build must hide them, and so look the same.
+    let bucketOf (program: Program) =
+        if program = programs.ofRelease then
+            { S3Mock.everyday with habits = { EverydayFaults.everyday with errorShare = 0.0 } }
+        else
+            S3Mock.everyday
+
     let clusters =
-        programs |> Both.map (fun program -> new UsedCluster(program.command))
+        programs
+        |> Both.map (fun program -> new UsedCluster(program.command, bucketOf program))
 
     let varying = varyingFields ()
 

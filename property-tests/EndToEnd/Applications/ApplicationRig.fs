@@ -36,7 +36,7 @@ let fromGuide (title: string) =
 
 /// Three brokers that keep their addresses when they restart.
 type Brokers(directory: string) =
-    let mock = new S3Mock({ ordinary with delay = TimeSpan.FromMilliseconds 15.0 })
+    let mock = new S3Mock({ everyday with delay = TimeSpan.FromMilliseconds 15.0 })
 
     let addresses () =
         Array.init 3 (fun _ -> $"127.0.0.1:{Machine.freePort ()}")

@@ -27,7 +27,7 @@ type Cluster(store: Store, addresses: Addresses) =
     let scratch = new Scratch()
 
     let mock =
-        new S3Mock.S3Mock({ S3Mock.ordinary with delay = TimeSpan.FromMilliseconds 20.0 })
+        new S3Mock.S3Mock({ S3Mock.everyday with delay = TimeSpan.FromMilliseconds 20.0 })
 
     let newAddress _ = $"127.0.0.1:{Machine.freePort ()}"
 

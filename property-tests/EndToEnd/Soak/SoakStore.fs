@@ -30,6 +30,7 @@ type Place = {
     weigh: unit -> Task<Weight>
 }
 
+/// Brokers meet everyday faults in this store. The test's own reads do not.
 let s3 () =
     task {
         let place = S3Server.freshPlace ()
@@ -42,7 +43,7 @@ let s3 () =
         return {
             name = "S3"
             storageEngine = "s3://" + place
-            environment = Map.toList environment
+            environment = Map.toList (S3Server.environment (EverydayProxy.start endpoint))
             opening =
                 fun () ->
                     task {

@@ -62,6 +62,8 @@ type S3MockOptions = {
     dialect: Dialect
     /// Makes the ETag of a version from its number. Without it, the ETag is the MD5 of the content.
     tagOf: (int64 -> string) option
+    /// A request that fails before it takes effect is missing from `Requests` and `Traffic`.
+    habits: EverydayFaults.Habits
 }
 
 /// Single region that keeps every promise, with the bucket `test`.
@@ -74,13 +76,13 @@ let ordinary = {
     limitsWritesOfOneKey = false
     dialect = Amazon
     tagOf = None
+    habits = EverydayFaults.perfect
 }
 
-let error status code =
-    let body =
-        $"<?xml version=\"1.0\"?><Error><Code>{code}</Code><Message>as the test wants it</Message></Error>"
+/// A bucket as users have it, with errors and slow deletions. For all tests of whole clusters under real clients.
+let everyday = { ordinary with habits = EverydayFaults.everyday }
 
-    Reply(status, [ "Content-Type", "application/xml" ], Encoding.UTF8.GetBytes body)
+let error = EverydayFaults.error
 
 /// Refuses this percentage of the requests at random. The same seed and order of requests give the same refusals.
 let refusing (percent: float) (seed: int) (status, code) =
@@ -437,7 +439,10 @@ type S3Mock(options: S3MockOptions) =
             return reply
         }
 
-    let servers = [ for region in 0 .. options.regions - 1 -> new LoopbackHttp(answer region) ]
+    let servers = [
+        for region in 0 .. options.regions - 1 ->
+            new LoopbackHttp(EverydayFaults.inFrontOf options.habits (answer region))
+    ]
 
     /// Sets the function that decides about every request, from many threads. At first all requests are served.
     member _.Rule

@@ -148,4 +148,36 @@ let tests =
                 Expect.equal (mock.Requests |> List.map _.method) [ "PUT" ] "what was sent"
                 do! expectEntries log 1L 2L
             })
+        testCaseTask "everyday faults fail one request in 200, before or after its effect" (fun () ->
+            task {
+                let served, failures = ref 0, ResizeArray()
+
+                let answer =
+                    EverydayFaults.inFrontOf everyday.habits (fun _ ->
+                        served.Value <- served.Value + 1
+                        Threading.Tasks.Task.FromResult(LoopbackHttp.Reply(200, [], [||])))
+
+                for _ in 1..100_000 do
+                    let before = served.Value
+
+                    match! answer { method = "GET"; target = "/test/a"; headers = Map.empty; body = [||] } with
+                    | LoopbackHttp.Reply(200, _, _) -> ()
+                    | LoopbackHttp.Reply(status, _, _) -> failures.Add((status, served.Value > before))
+                    | _ -> failures.Add((0, served.Value > before))
+
+                Expect.isTrue (abs (failures.Count - 500) < 130) $"{failures.Count} failures"
+
+                Expect.equal
+                    (set failures)
+                    (set [ 0, false; 0, true; 500, false; 500, true; 503, false ])
+                    "their kinds"
+            })
+        testCaseTask "an everyday bucket takes 1.2 ms to delete each object" (fun () ->
+            task {
+                use mock = new S3Mock(everyday)
+                use! store = openAt mock 0
+                let watch = Diagnostics.Stopwatch.StartNew()
+                do! store.Blobs.DeleteAsync([| for number in 1..200 -> $"data/{number}" |], none)
+                Expect.isGreaterThan watch.ElapsedMilliseconds 220L "the time for 200 objects"
+            })
     ]
