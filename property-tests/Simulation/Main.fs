@@ -6,6 +6,8 @@ let tests () = [
     JobQueue.background Simulation.Tests.tests
     JobQueue.background Simulation.ClientRuns.Tests.tests
     Tier.all Simulation.ClientRuns.HealthyHour.tests
+    JobQueue.background (Tier.ci Simulation.ClientRuns.EverydayErrors.tests)
+    JobQueue.background (Tier.ci Simulation.ClientRuns.PrimaryOutage.tests)
     Tier.ci Simulation.ScaleToZero.tests
     JobQueue.background (Tier.ci Simulation.LeaseRaceTests.tests)
     JobQueue.background (Tier.ci Simulation.FullQueues.tests)
@@ -19,6 +21,8 @@ let commands () =
         "simulate", Simulation.Tests.simulate
         Simulation.Workers.command, Simulation.Workers.serve
         Simulation.ClientRuns.HealthyHour.command, Simulation.ClientRuns.HealthyHour.record
+        Simulation.ClientRuns.EverydayErrors.command, Simulation.ClientRuns.EverydayErrors.check
+        Simulation.ClientRuns.PrimaryOutage.command, Simulation.ClientRuns.PrimaryOutage.check
         Simulation.ScaleToZero.command, Simulation.ScaleToZero.check
         Simulation.ScaleToZero.yearCommand, Simulation.ScaleToZero.checkYear
         Simulation.FullQueues.command, Simulation.FullQueues.check

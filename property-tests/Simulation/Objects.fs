@@ -147,6 +147,8 @@ type Line = {
     Owner: Process
     /// Returns the faults that the next request for a key meets.
     FaultsFor: string -> Faults
+    /// The share of all requests that fail at once, before or after their effect, as on a healthy real store.
+    ErrorShare: float
     /// Sends the write of a key. Controls lie about its outcome.
     Put: string -> (unit -> Task<string>) -> Task<string>
     /// Whether the dates of responses count as too vague to reveal a frozen clock. Only a control sets this.
@@ -164,6 +166,7 @@ type Line = {
     static member Of(owner: Process, faults: unit -> Faults) = {
         Owner = owner
         FaultsFor = fun _ -> faults ()
+        ErrorShare = 0.0
         HidesTime = false
         Detains = fun _ _ -> false
         TransferTime = fun _ -> TimeSpan.Zero
@@ -265,6 +268,13 @@ type internal ObjectServer(bucket: Bucket, line: Line, place: ObjectPlace, http:
 
         if isNull owner then
             complete (effect faults)
+        elif chance line.ErrorShare then
+            bucket.Count "isolated errors"
+
+            match List.randomChoiceWith random [ 503; 500; 0 ] with
+            | 503 -> answerAfter (latency faults) (fail 503 S3Fault.TooMany)
+            | status when chance 0.5 -> answerAfter (latency faults) (fail status S3Fault.Unsure)
+            | status -> atStore (latency faults) (fun _ -> answerAfter (latency faults) (fail status S3Fault.Unsure))
         elif not isWrite then
             if chance faults.ReadFails then
                 answerAfter (latency faults) (fail [| 0; 503 |].[random.Next 2] S3Fault.Unsure)

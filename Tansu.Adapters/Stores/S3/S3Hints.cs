@@ -111,7 +111,8 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
             if (put.Fault == S3Fault.TooMany)
             {
                 // Cloudflare R2 and Google Cloud Storage allow one write of an object a second.
-                await Task.Delay(S3KeyWrites.Pause, cancellationToken).ConfigureAwait(false);
+                await Task.Delay(S3KeyWrites.Pause, client.Options.TimeProvider, cancellationToken)
+                    .ConfigureAwait(false);
             }
 
             await client.JitterAsync(attempt, cancellationToken).ConfigureAwait(false);

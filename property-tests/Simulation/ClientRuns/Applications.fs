@@ -66,7 +66,7 @@ let start (bed: Testbed) name pinnedTo (work: ClientContext -> Task<unit>) =
     bed.Spawn(own, (fun () -> work context))
 
 /// Makes admin requests one after another, each until it succeeds.
-let private administer (bed: Testbed) (requests: (Admin -> Task<ErrorCode>) list) =
+let administer (bed: Testbed) (requests: (Admin -> Task<ErrorCode>) list) =
     start bed "admin" None (fun context ->
         task {
             let admin = Admin context

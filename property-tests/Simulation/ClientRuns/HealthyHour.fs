@@ -7,15 +7,10 @@ open System.IO
 open System.Text.Json
 open System.Threading.Tasks
 open Expecto
-open Tansu.Adapters.Stores
-open Tansu.Broker.Runtime
-open Tansu.CommandLine
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.Simulation
 open Tansu.PropertyTests.Simulation.Clients
-open Tansu.Web
-open Tansu.Web.Http
 
 let private minutes = 60
 let private rules = $"{Machine.repository}/docs/alerts.yml"
@@ -36,95 +31,6 @@ let private lineWithTail (random: Random) (owner: Process) =
         Line.Of(owner, faults) with
             ResponseDelay = fun () -> TimeSpan.FromSeconds(if random.Next 25 = 0 then 0.3 else 0.0)
     }
-
-/// A broker process with a standby, otherwise default settings, and the monitoring of the real binary.
-type private MonitoredBroker(bed: Testbed, standby: Bucket, number: int) =
-    let host = $"broker-{number}"
-    let own = bed.Scheduler.NewProcess(host, TimeSpan.Zero, HasContext = false)
-
-    let complain (text: string) =
-        bed.Findings.Count $"alarm at {bed.NowMs / 1000} s on {host}: {text}"
-
-    let flags =
-        BrokerOptions.Defaults
-            .With(BrokerFlags.StorageEngine, bed.Store.Bucket.Url)
-            .With(BrokerFlags.StandbyStore, standby.Url)
-
-    let port =
-        new LinkPort(bed.Wires, bed.LinkPorts, number, own, (fun _ message -> message))
-
-    let stack =
-        BrokerStack(bed.Tcp, own, host, flags, 128L <<< 20, complain, complain, OpenLinks = fun () -> port)
-
-    let metrics = BrokerMetrics("0", own.Time.GetUtcNow(), stack.Listeners.All)
-    let serving = TaskCompletionSource()
-    let mutable sampling: IDisposable = null
-
-    let openStore (url: string) (options: StoreOptions) token : Task<IStore> =
-        task {
-            let bucket = if url = standby.Url then standby else bed.Store.Bucket
-
-            let! store =
-                S3Store.OpenAsync(BucketPlace(bucket, lineWithTail bed.Random own), options, null, token)
-
-            Determinism.set store.Limits [ (nameof store.Limits.NeedsVerification, box false) ]
-            |> ignore
-
-            return store :> IStore
-        }
-
-    let observer = {
-        new BrokerObserver() with
-            member _.OnServing(broker, apis) =
-                let struct (_, sampler) =
-                    WebWiring.SurveysOf(broker, stack.Listeners, metrics, fun () -> Nullable())
-
-                sampling <- sampler.Start own.Time
-                metrics.Open(broker, apis)
-                serving.SetResult()
-
-            member _.OnLeaving _ = sampling.Dispose()
-    }
-
-    let running =
-        bed.Spawn(own, fun () -> task { do! stack.Run(StoreOpener openStore, (fun () -> []), observer) })
-
-    member _.Serving = serving.Task
-
-    /// Returns each series, with the labels that Prometheus adds, and its value.
-    member _.Scrape() =
-        let parse (line: string) =
-            let at = line.LastIndexOf ' '
-
-            let series =
-                if line.Contains '{' then
-                    line[.. at - 2] + ","
-                else
-                    line[.. at - 1] + "{"
-
-            $"{series}job=\"tansu\",instance=\"{host}\"}}", line[at + 1 ..]
-
-        let scrape () =
-            task {
-                do! metrics.RefreshAsync()
-                metrics.Broker.Problems.Current |> Seq.iter (_.Text >> complain)
-
-                return
-                    metrics.Write().Split '\n'
-                    |> Array.filter _.StartsWith("tansu_")
-                    |> Array.map parse
-            }
-
-        bed.Scheduler.Spawn(own, scrape)
-
-    member _.ShutDown() =
-        task {
-            bed.Scheduler.After(own, TimeSpan.Zero, stack.Stop)
-            do! running
-            bed.Scheduler.Kill own
-            stack.Crash false
-            port.Crash false
-        }
 
 /// Runs clients that are idle from minute 45 to 55. The producers pause earlier, so that no record is left unread.
 let private runClients (bed: Testbed) =
@@ -166,7 +72,7 @@ let private operate (bed: Testbed) (onSample: int -> string * string -> unit) ()
     let brokers = SortedDictionary<int, MonitoredBroker>()
 
     let start number =
-        brokers[number] <- MonitoredBroker(bed, standby, number)
+        brokers[number] <- MonitoredBroker(bed, standby, number, BrokerSetup.Of(fun _ -> lineWithTail bed.Random))
         brokers[number].Serving
 
     let stop number =
@@ -246,7 +152,7 @@ let record (arguments: string list) =
 
     let failures = [
         yield! outcome.Violations
-        yield! outcome.Counts.Keys |> Seq.filter _.StartsWith("alarm")
+        yield! outcome.Counts.Keys |> Seq.filter _.StartsWith(MonitoredBroker.Alarm)
         if outcome.Counts.GetValueOrDefault "twins of writes" < 100 then
             "too few writes were hedged"
     ]

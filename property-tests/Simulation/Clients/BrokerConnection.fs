@@ -156,6 +156,9 @@ type BrokerConnection(context: ClientContext, node: Node, ?setup: ConnectionSetu
 
             context.Log(fun () -> $"{typeof<'Request>.Name} at {fst node.Address}: {outcome ()}")
 
+            if frame.IsAnswered && reply.Error <> ErrorCode.None then
+                context.Note $"response with {reply.Error}"
+
             if reply.Error = ErrorCode.KafkaStorageError then
                 context.Note "storage error"
 

@@ -9,6 +9,15 @@ open Tansu.Codec.Records
 open Tansu.Tool.Consistency
 open Tansu.PropertyTests.Codec
 
+/// Only the records of this topic have keys.
+let compactedTopic = "compacted"
+
+let private keyOf (send: RecordSend) =
+    if send.Partition.Topic = compactedTopic then
+        Nullable(ReadOnlyMemory [| byte (send.Id % 5L) |])
+    else
+        Nullable()
+
 let private encode isTransactional (queue: PartitionQueue, batch: PendingBatch) =
     let builder =
         RecordBatchBuilder(
@@ -27,7 +36,7 @@ let private encode isTransactional (queue: PartitionQueue, batch: PendingBatch) 
     for send, timestampMs in Seq.zip batch.Sends batch.TimestampsMs do
         let value = Array.zeroCreate<byte>(max sizeof<int64> batch.ValueBytes)
         BitConverter.GetBytes(send.Id).CopyTo(value, 0)
-        builder.Append(timestampMs, Nullable(), Nullable(ReadOnlyMemory value), ReadOnlySpan.Empty)
+        builder.Append(timestampMs, keyOf send, Nullable(ReadOnlyMemory value), ReadOnlySpan.Empty)
 
     let records = RecordBytes(ReadOnlyMemory(builder.Build()))
     ProduceRequest.PartitionProduceData(Index = queue.Partition.Index, Records = records)

@@ -45,6 +45,7 @@ type Consumer(context: ClientContext, partitions: Partition list) =
 
     member _.StartOffset(partition: Partition) = listOffset partition -2L
     member _.EndOffset(partition: Partition) = listOffset partition -1L
+    member _.OffsetAt(partition: Partition, timestampMs: int64) = listOffset partition timestampMs
 
     /// Fetches once and returns the new position, with `auto.offset.reset=earliest`.
     member this.Poll(partition: Partition, position: int64, isReadCommitted: bool) : Task<int64> =
