@@ -5,7 +5,7 @@ namespace Tansu.Adapters.Stores;
 /// <summary>The meaning of a failed attempt for <see cref="StoreRetries"/>.</summary>
 public enum RetryVerdict
 {
-    /// <summary>A retry would be unsafe or useless, or would delay the report of an outage, as after a timeout.</summary>
+    /// <summary>A retry would be unsafe or useless, or would delay the report of an outage.</summary>
     Final,
 
     /// <summary>The error is a healthy store's response, such as "no such key".</summary>
@@ -48,7 +48,7 @@ public sealed class StoreRetries(StoreOptions options, Random random)
     /// <summary>Retries begin within this time of the first failure, since each failure may be slow.</summary>
     private static readonly TimeSpan RetryTime = TimeSpan.FromSeconds(2);
 
-    /// <summary>A response this long after the last failure refills the budget, which an idle broker earns slowly.</summary>
+    /// <summary>A response this long after a failure refills the budget, which an idle broker earns slowly.</summary>
     private static readonly TimeSpan QuietTime = TimeSpan.FromSeconds(10);
 
     private readonly Lock _lock = new();

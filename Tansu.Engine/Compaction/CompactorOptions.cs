@@ -144,7 +144,7 @@ public sealed record CompactorOptions
     /// <summary>The time for which garbage is kept, in milliseconds.</summary>
     internal long KeptMs => (long)Math.Max(Grace.TotalMilliseconds, History().TotalMilliseconds);
 
-    /// <summary>The time for which a run deletes objects. Merging keeps most of the time between two busy runs.</summary>
+    /// <summary>The time for which a run deletes objects. Merging keeps most of a busy run's time.</summary>
     internal TimeSpan DeletingTime => TimeSpan.FromSeconds(Math.Max(1, MostRest.TotalSeconds / 4));
 
     /// <summary>The most bytes of records in one job of merging.</summary>

@@ -15,7 +15,7 @@ internal static class HistoryCost
     private const int ListedObjects = 4000;
     private const long RecentMs = 3_600_000;
 
-    /// <summary>A versioned bucket lists its oldest objects slowly. After this time, recent ones are the sample.</summary>
+    /// <summary>A versioned bucket lists old objects slowly. After this time, recent ones are the sample.</summary>
     private static readonly TimeSpan ListTimeout = TimeSpan.FromSeconds(2);
 
     public static async Task<long> EstimateAsync(

@@ -20,8 +20,8 @@ internal readonly record struct S3PutResult(Exception? Error, S3Fault Fault, str
     public bool IsDone => Error is null;
 
     /// <summary>Whether the key had an object, which another attempt of the same write may have created.</summary>
-    public bool IsTaken =>
-        Error is not null && (Fault == S3Fault.ConditionFailed || Error is ObjectServerException { IsOwnConflict: true });
+    public bool IsTaken => !IsDone
+        && (Fault == S3Fault.ConditionFailed || Error is ObjectServerException { IsOwnConflict: true });
 }
 
 /// <summary>
@@ -299,7 +299,7 @@ internal sealed class S3Client : IAsyncDisposable
         }
     }
 
-    /// <summary>Deletes an object without a retry, which could hit another writer's object under the same key.</summary>
+    /// <summary>Deletes an object without a retry, which could hit another writer's object of that key.</summary>
     public async Task DeleteOnceAsync(string key, CancellationToken cancellationToken)
     {
         try

@@ -12,7 +12,7 @@ internal sealed class S3FirstEntry(S3Client client, S3Keys keys)
     /// <summary>Shorter than the silence after which a connection counts as dropped.</summary>
     private static readonly TimeSpan ListTimeout = TimeSpan.FromSeconds(2);
 
-    /// <summary>After this time a listing is tried again, since a lifecycle rule may have removed the markers.</summary>
+    /// <summary>After this time a listing is tried again, since a lifecycle rule may remove markers.</summary>
     private static readonly TimeSpan SearchTime = TimeSpan.FromMinutes(30);
 
     private long _lateAt;

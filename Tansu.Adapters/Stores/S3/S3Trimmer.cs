@@ -104,7 +104,8 @@ internal sealed class S3Trimmer(
         version.Hint.TrimBelow <= 1 || IsOld(version.AnnouncedAt, grace);
 
     // The store's clock is known only in whole seconds, so without a grace period every time counts as old.
-    private bool IsOld(DateTimeOffset time, TimeSpan grace) => grace <= TimeSpan.Zero || time + grace <= client.StoreTime;
+    private bool IsOld(DateTimeOffset time, TimeSpan grace) =>
+        grace <= TimeSpan.Zero || time + grace <= client.StoreTime;
 
     private async Task DeleteAnnouncedAsync(S3HintVersion version, TimeSpan grace, CancellationToken token)
     {
