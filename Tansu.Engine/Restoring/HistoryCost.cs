@@ -48,7 +48,8 @@ internal static class HistoryCost
         }
     }
 
-    private static async Task<long> OfGarbageAsync(
+    /// <summary>Estimates the bytes of a shard's unreferenced objects.</summary>
+    public static async Task<long> OfGarbageAsync(
         string logName, Published<ShardState> latest, IBlobStore blobs, TimeProvider clock, CancellationToken token)
     {
         var state = latest.State;

@@ -193,7 +193,7 @@ let private onS3 = [
                     let! _ = runWith 5 fault failing
                     ()
             })
-        |> Tier.ci
+        |> if name.EndsWith "effect" then Tier.ci else Tier.all
 
     testCaseTask "without retries, such a failure reaches the caller" (fun () ->
         failsWith<StoreUnavailableException> "the control" (fun () -> runWith 1 (snd faults[0]) 1))

@@ -87,6 +87,9 @@ type private Scene(shelving: ShelvingLimits) =
 
         compactor.OnCommitted(1L, [| appended |])
 
+    member _.EstimateGarbage() =
+        Tansu.Engine.Restoring.HistoryCost.OfGarbageAsync("shard-0", one.replica.Current, one.blobs, time, none)
+
     member _.Exists(name: string) =
         one.blobs.ListAsync(name, none).ToBlockingEnumerable().Any()
 
@@ -178,6 +181,17 @@ let tests =
                 let! busy = scene.Run()
                 let! quiet = scene.Run()
                 Expect.equal (busy.ObjectsDeleted, quiet.ObjectsDeleted) (192L, 64L) "objects of each run"
+            })
+
+        testCaseTask "the size of garbage is estimated although the oldest objects are listed late" (fun () ->
+            task {
+                let scene = Scene ShelvingLimits.Default
+                let! _ = scene.MakeGarbage 3
+                let! exact = scene.EstimateGarbage()
+                scene.AddMarkers()
+                let! sampled = scene.EstimateGarbage()
+                Expect.isGreaterThan exact 0L "bytes"
+                Expect.equal sampled exact "bytes from the recent objects"
             })
 
         testCaseTask "a listing that is late past delete markers narrows to recent objects" (fun () ->

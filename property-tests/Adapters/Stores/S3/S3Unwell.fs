@@ -200,7 +200,7 @@ let private catchingUp =
                 use! writer = openAt mock
                 let! written = writer.OpenLogAsync("shard-0", none)
                 do! appendRange written 1L 3L
-                use! reader = openWithoutRetries mock
+                use! reader = openAt mock
                 let! log = reader.OpenLogAsync("shard-0", none)
                 mock.Forget()
                 mock.Rule <- refuseFirst 1 (isEntry 9) (Refuse(503, "SlowDown"))
