@@ -148,14 +148,16 @@ internal sealed class ProduceHandler(
         });
 
     /// <summary>
-    /// Waits for room in memory, on the disk and on the link to the store, at most half the request's time. False if
+    /// Waits for room in memory, on the disk and on the link to the store, for a part of the request's time. False if
     /// the link has none. With acks=0 nobody would retry, so such a request keeps waiting for the link.
     /// </summary>
     private async Task<bool> WaitForRoomAsync(RequestContext context, ProduceRequest request, Task admitted)
     {
         var limit = TimeoutOf(request) / 2;
-        var onLink = admitted.WaitAsync(
-            request.Acks == 0 ? Timeout.InfiniteTimeSpan : limit, recordAccess.TimeProvider, context.Stopping);
+        var linkLimit = request.Acks == 0
+            ? Timeout.InfiniteTimeSpan
+            : recordAccess.ProduceWindow?.LongestWait(TimeoutOf(request)) ?? limit;
+        var onLink = admitted.WaitAsync(linkLimit, recordAccess.TimeProvider, context.Stopping);
         await Task.WhenAll(
             recordAccess.StateBudget.WaitAsync(BatchesOf(request), limit, context.Stopping),
             recordAccess.Disk?.WaitAsync(limit, context.Stopping) ?? Task.CompletedTask,

@@ -19,10 +19,14 @@ internal sealed class EntrySize
     private volatile int _maxBytes = int.MaxValue;
     private volatile int _databaseBytes = int.MaxValue;
     private long _slowWrites;
+    private long _quickestTicks;
     private Peers? _peers;
 
     /// <summary>The payload that the store has lately taken in good time, in bytes.</summary>
     public int MaxBytes => _maxBytes;
+
+    /// <summary>The time of the quickest small write, which load does not explain; zero before the first.</summary>
+    public TimeSpan RoundTrip => TimeSpan.FromTicks(Volatile.Read(ref _quickestTicks));
 
     /// <summary>Half a second's worth at the speed of the last large write, and enough for a large one.</summary>
     public int DatabaseBytes => _databaseBytes;
@@ -41,12 +45,20 @@ internal sealed class EntrySize
     public void Note(long bytes, TimeSpan took)
     {
         _maxBytes = RecordShares.entryBytes(_maxBytes, bytes, took);
-        if (bytes >= LargeBytes)
+        if (bytes < LargeBytes)
         {
-            _databaseBytes = (int)Math.Clamp(bytes / took.TotalSeconds / 2, 2 * LargeBytes, int.MaxValue);
+            // A lost update does no harm.
+            if (RoundTrip == TimeSpan.Zero || took < RoundTrip)
+            {
+                Volatile.Write(ref _quickestTicks, took.Ticks);
+            }
+
+            return;
         }
 
-        if (bytes >= LargeBytes && took >= SlowTime)
+        var sending = TimeSpan.FromTicks(Math.Max(1, (took - RoundTrip).Ticks));
+        _databaseBytes = (int)Math.Clamp(bytes / sending.TotalSeconds / 2, 2 * LargeBytes, int.MaxValue);
+        if (sending >= SlowTime)
         {
             Interlocked.Increment(ref _slowWrites);
             foreach (var peer in _peers?.Linked ?? [])

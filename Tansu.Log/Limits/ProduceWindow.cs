@@ -11,6 +11,12 @@ public sealed class ProduceWindow
     /// <summary>Two full entries, one in flight and one waiting, keep a log of a database busy.</summary>
     private const long BytesPerShard = 16 * 1024 * 1024;
 
+    /// <summary>A distant database may have the bytes in flight that this rate needs for one round trip.</summary>
+    private const double DistantBytesPerSecond = 80e6;
+
+    /// <summary>The part of its timeout that a request to a database keeps for its commit.</summary>
+    private static readonly TimeSpan CommitTime = TimeSpan.FromSeconds(3);
+
     /// <summary>A quarter of the producers' default timeout.</summary>
     private static readonly TimeSpan ObjectStoreBacklog = TimeSpan.FromSeconds(7);
 
@@ -24,10 +30,13 @@ public sealed class ProduceWindow
         double MaxBytes(double recentBytes) =>
             Math.Min(UnprovenBytes + recentBytes, (options.ShardCount() + 1) * BytesPerShard);
 
+        double MinBytes() => Math.Min(options.EntrySize.RoundTrip.TotalSeconds * DistantBytesPerSecond, BytesPerShard);
+
         _isOfDatabase = options.DataObjectBytes == 0;
         _window = new(backlog + (2 * options.CommitInterval), initialBytes: 0, options.TimeProvider)
         {
             MaxBytes = _isOfDatabase ? MaxBytes : null,
+            MinBytes = _isOfDatabase ? MinBytes : null,
         };
     }
 
@@ -36,6 +45,13 @@ public sealed class ProduceWindow
         (options.DataObjectBytes > 0 ? ObjectStoreBacklog : options.EntryBacklog) is { } backlog
             ? new(backlog, options)
             : null;
+
+    /// <summary>
+    /// The longest wait for room of a request with this timeout. A database's short window fills early in an outage,
+    /// which its requests should outlast if they can.
+    /// </summary>
+    public TimeSpan LongestWait(TimeSpan timeout) =>
+        _isOfDatabase && timeout > 2 * CommitTime ? timeout - CommitTime : timeout / 2;
 
     /// <summary>Requests room for a produce request; null if the request needs none.</summary>
     /// <param name="bytes">The request's length.</param>

@@ -25,6 +25,9 @@ public sealed class TransferWindow(TimeSpan horizon, long initialBytes, TimeProv
     /// <summary>Returns an upper bound for the window, given the recently delivered bytes; null for no bound.</summary>
     public Func<double, double>? MaxBytes { get; init; }
 
+    /// <summary>Returns a lower bound for the window, which goes before the upper one; null for no bound.</summary>
+    public Func<double>? MinBytes { get; init; }
+
     /// <summary>Requests room for a transfer. The caller disposes the slot, even if it was never admitted.</summary>
     public Slot Enter(long bytes, TransferPriority priority)
     {
@@ -75,6 +78,7 @@ public sealed class TransferWindow(TimeSpan horizon, long initialBytes, TimeProv
         var lane = LaneOf(slot);
         var limit = _throughput.BytesPerSecond * horizon.TotalSeconds;
         limit = Math.Min(limit, MaxBytes?.Invoke(_throughput.RecentBytes) ?? limit);
+        limit = Math.Max(limit, MinBytes?.Invoke() ?? 0);
         if (lane == _background)
         {
             var yields = _clients.Bytes > 0 || (_clientSeenAt is { } seen && clock.GetElapsedTime(seen) < horizon);

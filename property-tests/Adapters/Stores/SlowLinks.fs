@@ -104,6 +104,28 @@ let private databaseWindows = [
         Expect.isTrue (count >= 8 && count <= 10) $"{count} MB in flight at 4 MB/s"
     }
 
+    test "a distant database gets a burst at once, and its round trip does not count as a slow write" {
+        let options =
+            ReplicaOptions(EntryBacklog = TimeSpan.FromSeconds 2.0, TimeProvider = ManualTime())
+
+        let window = ProduceWindow.For options
+        options.EntrySize.Note(100L, TimeSpan.FromSeconds 0.3)
+        options.EntrySize.Note(1_000_000L, TimeSpan.FromSeconds 0.35)
+        Expect.equal (admitted (List.init 100 (fun _ -> window.Enter(1_000_000, false)))) 17 "megabytes"
+        Expect.equal options.EntrySize.SlowWrites 0L "slow writes"
+        Expect.isGreaterThan options.EntrySize.DatabaseBytes 9_000_000 "the next entry"
+    }
+
+    test "a request waits for a database's window until just before its timeout" {
+        let window, _, _ = ofDatabase ()
+
+        let waits = [
+            for seconds in [ 30.0; 4.0 ] -> window.LongestWait(TimeSpan.FromSeconds seconds).TotalSeconds
+        ]
+
+        Expect.equal waits [ 27.0; 2.0 ] "seconds"
+    }
+
     test "small requests and those for a data store pass a database's full window" {
         let window, _, _ = ofDatabase ()
         let slots = [ for bytes in [ 1_000_000; 100_000; 1000 ] -> window.Enter(bytes, false) ]
