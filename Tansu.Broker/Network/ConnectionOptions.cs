@@ -47,7 +47,7 @@ public record ConnectionOptions(TimeProvider TimeProvider)
     /// </summary>
     public long MaxLargeRequestBytes { get; init; } = 512L * 1024 * 1024;
 
-    /// <summary>The most open connections. Further ones are closed as soon as they are accepted.</summary>
+    /// <summary>The most open connections, apart from a few that <see cref="ConnectionAdmission"/> allows.</summary>
     public int MaxConnections { get; init; } = MemoryPlan.UsualConnections;
 
     /// <summary>

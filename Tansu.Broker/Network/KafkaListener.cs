@@ -14,6 +14,8 @@ public sealed class KafkaListener : IAsyncDisposable
     /// </summary>
     private const int MaxDelayed = 1000;
 
+    private static readonly TimeSpan RoomCheckInterval = TimeSpan.FromMilliseconds(5);
+
     private readonly IAcceptor _acceptor;
     private readonly ConnectionOptions _options;
     private readonly ILogger _log;
@@ -60,7 +62,7 @@ public sealed class KafkaListener : IAsyncDisposable
     public long SlowClientCount => Interlocked.Read(ref _slowClientCount);
 
     /// <summary>
-    /// The number of connections closed at once because there were too many, of all clients or of one address.
+    /// The number of connections closed because there were too many, of all clients or of one address.
     /// </summary>
     public long RefusedConnectionCount => Interlocked.Read(ref _refusedConnectionCount);
 
@@ -157,18 +159,20 @@ public sealed class KafkaListener : IAsyncDisposable
     /// <inheritdoc cref="IAcceptor.SetRefusing"/>
     internal void SetRefusing(bool isRefusing) => _acceptor.SetRefusing(isRefusing);
 
-    /// <summary>Closes a new connection, and returns true, if the broker has too many.</summary>
-    internal bool RefuseIfFull(IDisposable connection, IPEndPoint peer)
+    /// <summary>
+    /// Waits until another connection may be accepted. Clients wait in the kernel's queue meanwhile, so those that
+    /// reconnect at once cannot overtake others.
+    /// </summary>
+    internal async ValueTask UntilRoomAsync(CancellationToken stopping)
     {
         // Listeners that accept at the same moment may exceed the limit by one connection each.
-        if (_resources.ConnectionCount < _options.MaxConnections)
+        while (_resources.ConnectionCount - ConnectionAdmission.ExtraPlaces >= _options.MaxConnections
+            && !stopping.IsCancellationRequested)
         {
-            return false;
+            Array.ForEach(_resources.Admission.TakeStalled(), RejectAtLimit);
+            await Task.Delay(RoomCheckInterval, _options.TimeProvider, stopping)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-
-        const string Why = "Rejecting the connection from {RemoteAddress}: connection limit reached ({Count} open)";
-        Refuse(connection, Why, peer.ToString(), _resources.ConnectionCount);
-        return true;
     }
 
     /// <summary>Serves a client, unless its address has or opens too many connections.</summary>
@@ -214,10 +218,14 @@ public sealed class KafkaListener : IAsyncDisposable
                 TimeProvider = _options.TimeProvider,
             };
             var log = new ConnectionLog(remote, _log, _complaints);
-            var connection = new Connection(transport, info, processor, _options, _resources, log);
+            var connection = new Connection(transport, info, processor, _options, _resources, log)
+            {
+                Identify = Identify,
+            };
             _connections[info.Id] = connection;
             Interlocked.Increment(ref _connectionCount);
             _resources.CountConnection(1);
+            _resources.Admission.Add(connection);
 
             // Strangers must not take the connections of clients that are known.
             if (_options.RequiresLogin || transport.Tls is not null)
@@ -246,6 +254,34 @@ public sealed class KafkaListener : IAsyncDisposable
             _resources.Addresses.Remove(address);
             throw;
         }
+    }
+
+    private bool Identify(Connection connection, string clientId)
+    {
+        var closed = _resources.Admission.Identify(connection, clientId);
+        if (closed == connection)
+        {
+            RejectAtLimit(connection);
+        }
+        else if (closed is not null)
+        {
+            Interlocked.Increment(ref _refusedConnectionCount);
+            closed.Log.Closing(
+                "connection limit reached ({Count} open), and its client holds more connections than a new one",
+                _options.MaxConnections);
+            closed.CloseGently();
+        }
+
+        return closed != connection;
+    }
+
+    private void RejectAtLimit(Connection connection)
+    {
+        Interlocked.Increment(ref _refusedConnectionCount);
+        connection.Log.Warn(
+            "Rejecting the connection from {RemoteAddress}: connection limit reached ({Count} open)",
+            _options.MaxConnections);
+        connection.Wire.Abort();
     }
 
     private void Refuse(IDisposable connection, string why, string remote, int count)
@@ -290,6 +326,7 @@ public sealed class KafkaListener : IAsyncDisposable
         Count(connection.Log.IsMalformed, ref _malformedRequestCount);
         Count(connection.Log.IsTooSlow, ref _slowClientCount);
         _resources.Addresses.Remove(address);
+        _resources.Admission.Remove(connection);
         Interlocked.Decrement(ref _connectionCount);
         _resources.CountConnection(-1);
         _connections.TryRemove(connection.Id, out _);

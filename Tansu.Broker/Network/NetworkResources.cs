@@ -25,6 +25,9 @@ internal sealed class NetworkResources(ConnectionOptions options)
     /// <summary>The connections of clients that have yet to log in.</summary>
     public Strangers Strangers { get; } = new(options.MaxStrangers);
 
+    /// <summary>The connections by their holders, within <see cref="ConnectionOptions.MaxConnections"/>.</summary>
+    public ConnectionAdmission Admission { get; } = new(options.MaxConnections);
+
     /// <summary>The gate before all new requests.</summary>
     public RequestGate Gate { get; } = new(options.TimeProvider);
 

@@ -29,6 +29,12 @@ internal sealed partial class Creators(string things, TimeProvider clock)
     private readonly Lock _lock = new();
     private readonly Dictionary<(string ClientId, string User), Counter> _clients = [];
 
+    /// <summary>
+    /// Replaces the words that contain digits with <c>*</c>. Libraries number their clients, and Flink's client ids
+    /// include the checkpoint.
+    /// </summary>
+    public static string WithoutNumbers(string clientId) => Numbered().Replace(clientId, "*");
+
     /// <summary>The client with the highest count; null if no client has created many things.</summary>
     public Creations? Top()
     {
@@ -42,8 +48,7 @@ internal sealed partial class Creators(string things, TimeProvider clock)
     /// <summary>Counts new things. Consecutive calls with the same name are retries, and count once.</summary>
     public void Add(Creator client, string? name = null, int count = 1)
     {
-        // Libraries number their clients, and Flink's client ids include the checkpoint.
-        var family = client with { Id = Numbered().Replace(client.Id, "*") };
+        var family = client with { Id = WithoutNumbers(client.Id) };
         var key = (family.Id, family.User);
         var nameHash = name?.GetHashCode(StringComparison.Ordinal);
         lock (_lock)

@@ -117,7 +117,8 @@ internal sealed class TlsClient
         AuthenticationException { InnerException: null } =>
             "the server does not speak TLS; this may be a plaintext listener",
         IOException =>
-            "it closed the connection during the handshake; the broker is unavailable, or this is a plaintext listener",
+            "it closed the connection during the handshake; the broker is unavailable or at a connection limit, or "
+            + "this is a plaintext listener",
         _ => failure.GetBaseException().Message.TrimEnd('.'),
     };
 

@@ -45,6 +45,7 @@ internal sealed class SocketAcceptor(Endpoint endpoint, NetworkOptions options, 
         {
             try
             {
+                await listener.UntilRoomAsync(stopping).ConfigureAwait(false);
                 Open(await _port.AcceptAsync(stopping).ConfigureAwait(false), listener, proxies, receivers);
             }
             catch (Exception error) when (stopping.IsCancellationRequested || error is ObjectDisposedException)
@@ -83,11 +84,6 @@ internal sealed class SocketAcceptor(Endpoint endpoint, NetworkOptions options, 
         {
             var peer = Unmapped((IPEndPoint)socket.RemoteEndPoint!);
             socket.NoDelay = true;
-            if (listener.RefuseIfFull(socket, peer))
-            {
-                return;
-            }
-
             if (proxies.IsProxy(peer.Address))
             {
                 _ = proxies.OpenAsync(socket, peer);

@@ -13,6 +13,7 @@ let tests =
         ConnectionTests.tests
         LimitTests.tests
         AbuseTests.tests
+        AdmissionTests.tests
         StallTests.tests
         TlsTests.tests
         ClientCaTests.tests

@@ -1,5 +1,7 @@
 using System.Buffers.Binary;
+using System.Text;
 using Tansu.Adapters.Threads;
+using Tansu.Broker.Usage;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 
@@ -25,6 +27,9 @@ internal sealed class Connection
     private volatile IRequestProcessor _processor;
     private volatile bool _lingers;
     private bool _isRecognized;
+
+    /// <summary>The client id of the first request; null before.</summary>
+    private string? _clientId;
 
     /// <summary>
     /// The API of the newest request. Only requests of the same API may start before it has its reply.
@@ -52,11 +57,14 @@ internal sealed class Connection
         info.OffsetsWatch = new(info.TimeProvider, Wire.Stop);
         if (info.Login is { } login)
         {
-            login.OnDone = () => _strangers.Remove(this);
+            login.OnDone = OnLogin;
             login.Close = Wire.Abort;
             login.Closed = Wire.Closed;
         }
     }
+
+    /// <summary>Reports the client id once the user is known. Returns false if it has closed the connection.</summary>
+    public required Func<Connection, string, bool> Identify { get; init; }
 
     /// <summary>The socket, by which the connection is stopped or closed.</summary>
     public Wire Wire { get; }
@@ -188,6 +196,26 @@ internal sealed class Connection
         Wire.Abort();
     }
 
+    /// <summary>Reports a client before the last response of its login, so that a rejected one backs off.</summary>
+    private void OnLogin()
+    {
+        _strangers.Remove(this);
+        Identify(this, _clientId ?? "");
+    }
+
+    /// <summary>Notes the client id of the first request. False if the broker has no room for this client.</summary>
+    private bool TryIntroduce(FrameBuffer frame)
+    {
+        // The header ends with the id's length. A malformed one is rejected later, with the reason.
+        const int IdStart = ConnectionOptions.MinRequestBytes;
+        var bytes = frame.Memory.Span;
+        var length = bytes.Length < IdStart ? 0 : BinaryPrimitives.ReadInt16BigEndian(bytes[(IdStart - 2)..]);
+        _clientId = length > 0 && length <= bytes.Length - IdStart
+            ? Encoding.UTF8.GetString(bytes.Slice(IdStart, Math.Min(length, BrokerUsage.MaxNameLength)))
+            : "";
+        return _info.Login is not null || Identify(this, _clientId);
+    }
+
     private void CloseStale()
     {
         Log.ClosingAmongMany(
@@ -272,6 +300,12 @@ internal sealed class Connection
                     ? ReadOutlineAsync(length)
                     : Wire.Reader.ReadFrameAsync(length, followsProduce, Wire.Closed);
                 var frame = await reading.ConfigureAwait(false);
+                if (_clientId is null && !TryIntroduce(frame))
+                {
+                    frame.Dispose();
+                    return Ending.Gone;
+                }
+
                 frame.ArrivedAt = _info.LastRequestAt = arrivedAt;
                 frame.Ticket = ticket;
                 await UntilMayStartAsync(frame).ConfigureAwait(false);

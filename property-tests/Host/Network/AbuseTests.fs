@@ -81,6 +81,7 @@ let private connections =
 
                 for _ in 1..refused do
                     use socket = connectFrom "127.0.0.1" server
+                    let! _ = socket.SendAsync(frame 1 10, SocketFlags.None)
                     do! expectClosed socket
 
                 Expect.equal server.Listener.RefusedConnectionCount (int64 refused) "counted"

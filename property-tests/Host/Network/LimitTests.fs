@@ -248,6 +248,7 @@ let private backPressure =
                 do! first.Send(frame 1 10)
                 let! (_: int) = first.ReceiveId()
                 use second = new Client(server)
+                do! second.Send(frame 1 10)
                 do! second.ExpectClosed()
                 do! first.Send(frame 2 10)
                 let! id = first.ReceiveId()

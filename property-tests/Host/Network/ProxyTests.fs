@@ -169,8 +169,7 @@ let private bounds = [
 
             use server = new Server(echoToy (), options)
             use stalled = connect server "PROXY TC"B
-            use refused = new Client(server)
-            do! refused.ExpectClosed()
+            do! eventually "it counts" (fun () -> server.Listener.Resources.ConnectionCount = 1)
             let closed: Task = stalled.ExpectClosed()
             let due = TimeSpan.FromSeconds 10.0
             let! passed = advanceUntilEnded time (TimeSpan.FromSeconds 2.0) due closed

@@ -173,9 +173,8 @@ type internal SimulatedAcceptor(owner: Process) =
                         do! changed.Wait owner
                     else
                         let transport, client = backlog.Dequeue()
-
-                        if not (listener.RefuseIfFull(transport, client)) then
-                            listener.Admit(transport, client)
+                        listener.Admit(transport, client)
+                        do! listener.UntilRoomAsync stopping
             }
 
         member _.Unbind() =

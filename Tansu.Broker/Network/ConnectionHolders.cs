@@ -1,0 +1,126 @@
+namespace Tansu.Broker.Network;
+
+/// <summary>The holder of a connection, as far as the broker knows it.</summary>
+/// <param name="User">The principal, which is <see cref="ConnectionInfo.Anonymous"/> without a login.</param>
+/// <param name="Address">The client's address.</param>
+/// <param name="ClientId">The client id with <c>*</c> for its numbers; empty before the first request.</param>
+internal readonly record struct ConnectionHolder(string User, string Address, string ClientId)
+{
+    /// <summary>The parts, from the most general one.</summary>
+    public string[] Path => [User, Address, ClientId];
+
+    /// <summary>Whether the client has not authenticated.</summary>
+    public bool IsAnonymous => User == ConnectionInfo.Anonymous;
+}
+
+/// <summary>Counts connections by user, within a user by address, and there by client id. Not thread-safe.</summary>
+internal sealed class ConnectionHolders
+{
+    private readonly Node _root = new("");
+    private readonly Dictionary<Connection, ConnectionHolder> _holders = [];
+
+    /// <summary>The number of connections.</summary>
+    public int Count => _root.Count;
+
+    /// <summary>Adds a connection that is not counted yet.</summary>
+    public void Add(Connection connection, ConnectionHolder holder)
+    {
+        _holders.Add(connection, holder);
+        var node = _root;
+        foreach (var name in holder.Path)
+        {
+            node.Count++;
+            node.Children.TryAdd(name, new Node(name));
+            node = node.Children[name];
+        }
+
+        node.Count++;
+        node.Connections.Add(connection);
+    }
+
+    /// <summary>Removes a connection. False if it was not counted.</summary>
+    public bool Remove(Connection connection)
+    {
+        if (!_holders.Remove(connection, out var holder))
+        {
+            return false;
+        }
+
+        var node = _root;
+        node.Count--;
+        foreach (var name in holder.Path)
+        {
+            var child = node.Children[name];
+            if (--child.Count == 0)
+            {
+                node.Children.Remove(name);
+            }
+
+            node = child;
+        }
+
+        node.Connections.Remove(connection);
+        return true;
+    }
+
+    /// <summary>
+    /// Finds the connection that gives way to a newcomer; null if there is none. Its holder keeps at least as many as
+    /// the newcomer's then has, so a displaced client that reconnects never takes the place back.
+    /// </summary>
+    public Connection? FindDisplaced(ConnectionHolder newcomer)
+    {
+        var node = _root;
+        foreach (var name in newcomer.Path)
+        {
+            var own = node.Children.GetValueOrDefault(name);
+            var largest = node == _root && newcomer.IsAnonymous ? own : node.Largest;
+            if (largest?.Count > (own?.Count ?? 0) + 1)
+            {
+                // Unauthenticated clients and the clients of one address may belong to several teams.
+                var isUser = node == _root && largest.Name != ConnectionInfo.Anonymous;
+                return (isUser ? largest : largest.LargestLeaf).All
+                    .MaxBy(static one => (!one.IsBusy, one.Wire.SinceActivity));
+            }
+
+            if (own is null)
+            {
+                break;
+            }
+
+            node = own;
+        }
+
+        return null;
+    }
+
+    /// <summary>Names the largest holder in a sentence; null without connections.</summary>
+    public string? DescribeLargest()
+    {
+        if (_root.Largest is not { Largest: { Largest: { } client } address } user)
+        {
+            return null;
+        }
+
+        var origin = $"{address.Name} with client id '{client.Name}'";
+        return user.Name == ConnectionInfo.Anonymous
+            ? $"The largest holder is at {origin}: {client.Count} of {Count} connections."
+            : $"The largest holder is {user.Name}: {user.Count} of {Count} connections, {client.Count} from {origin}.";
+    }
+
+    private sealed class Node(string name)
+    {
+        public string Name => name;
+
+        public int Count { get; set; }
+
+        public Dictionary<string, Node> Children => field ??= [];
+
+        public HashSet<Connection> Connections => field ??= [];
+
+        public Node? Largest => Children.Values.MaxBy(static child => child.Count);
+
+        public Node LargestLeaf => Largest?.LargestLeaf ?? this;
+
+        public IEnumerable<Connection> All => Connections.Concat(Children.Values.SelectMany(static one => one.All));
+    }
+}
