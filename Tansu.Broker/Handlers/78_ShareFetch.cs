@@ -37,7 +37,7 @@ internal sealed class ShareFetchHandler(ShareAccess broker, RecordAccess records
             Array.ConvertAll(named, static one => one.Partition),
             [.. request.ForgottenTopicsData.SelectMany(
                 static topic => topic.Partitions, static (topic, index) => new TopicPartition(TopicId.NewTopicId(topic.TopicId), index))],
-            context.ClientGone);
+            context);
         if (session is null)
         {
             return new ShareFetchResponse { ErrorCode = error.Code, ErrorMessage = error.Message };

@@ -15,7 +15,7 @@ internal sealed class ShareAcknowledgeHandler(ShareAccess broker) : Handler<Shar
     {
         var (session, error) = broker.JudgeMember(context, request.GroupId, request.MemberId) is { Code: not ErrorCode.None } refused ? (null, refused)
             : request.ShareSessionEpoch == ShareSessions.FirstEpoch ? (null, new ShareError(ErrorCode.InvalidShareSessionEpoch))
-            : broker.Enter((request.GroupId, request.MemberId, request.ShareSessionEpoch), [], [], context.ClientGone);
+            : broker.Enter((request.GroupId, request.MemberId, request.ShareSessionEpoch), [], [], context);
         if (session is null)
         {
             return new ShareAcknowledgeResponse { ErrorCode = error.Code, ErrorMessage = error.Message };

@@ -68,9 +68,12 @@ internal static class ShareRequests
         (string? GroupId, string? MemberId, int Epoch) request,
         TopicPartition[] added,
         TopicPartition[] forgotten,
-        CancellationToken connection)
+        RequestContext context)
     {
-        var (session, code) = broker.Sessions.Enter(request.GroupId!, request.MemberId!, request.Epoch, added, forgotten, connection);
+        var user = context.Connection.Principal;
+        var holder = user == Network.ConnectionInfo.Anonymous ? request.GroupId! : user;
+        var (session, code) = broker.Sessions.Enter(
+            request.GroupId!, request.MemberId!, request.Epoch, added, forgotten, holder, context.ClientGone);
         return (session, new(code, code == ErrorCode.ShareSessionLimitReached
             ? "The broker has reached its share session limit. Use fewer consumers, more brokers, or a larger "
                 + "--memory-limit."

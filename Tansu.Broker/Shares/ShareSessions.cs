@@ -34,11 +34,19 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
     /// <param name="epoch">The request's epoch. After <see cref="LastEpoch"/> the caller closes the session.</param>
     /// <param name="added">The partitions that the request names.</param>
     /// <param name="forgotten">The partitions that the member no longer fetches.</param>
+    /// <param name="holder">The user, or the group of an unauthenticated client. The largest one gives way.</param>
     /// <param name="connection">Is cancelled when the request's connection closes.</param>
     public (ShareSession? Session, ErrorCode Error) Enter(
-        string groupId, string memberId, int epoch, TopicPartition[] added, TopicPartition[] forgotten, CancellationToken connection)
+        string groupId,
+        string memberId,
+        int epoch,
+        TopicPartition[] added,
+        TopicPartition[] forgotten,
+        string holder,
+        CancellationToken connection)
     {
         ShareSession? session;
+        List<ShareSession> displaced = [];
         lock (_lock)
         {
             var isKnown = _sessions.TryGetValue((groupId, memberId), out session);
@@ -47,10 +55,10 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
                 return (null, isKnown ? ErrorCode.InvalidShareSessionEpoch : ErrorCode.ShareSessionNotFound);
             }
 
-            session ??= new ShareSession(shares, groupId, memberId, ++_lastNumber);
+            session ??= new ShareSession(shares, groupId, memberId, ++_lastNumber) { Holder = holder };
             var before = isKnown ? session.Weight : 0;
             var growth = session.Weight - before + added.Count(partition => !session.Used.Contains(partition));
-            if (epoch != LastEpoch && growth > 0 && (_weight + growth > maxPartitions || (!isKnown && _sessions.Count >= MaxSessions)))
+            if (epoch != LastEpoch && growth > 0 && !TryMakeRoom(session.Holder, growth, !isKnown, displaced))
             {
                 return (null, ErrorCode.ShareSessionLimitReached);
             }
@@ -78,6 +86,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
             }
         }
 
+        displaced.ForEach(static one => _ = ReleaseAsync(one));
         return (session, ErrorCode.None);
     }
 
@@ -112,12 +121,55 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
                 return;
             }
 
-            _sessions.Remove((session.GroupId, session.MemberId));
-            _weight -= session.Weight;
-            Invariant.Require(_sessions.Count > 0 || _weight == 0, "share sessions give back all their weight");
-            session.Connection.Unregister();
+            Remove(session);
         }
 
-        await SideBySide.RunAsync(session.Used, partition => shares.AskAsync(session.Ask(partition) with { ReleasesAll = true }));
+        await ReleaseAsync(session);
+    }
+
+    private static Task ReleaseAsync(ShareSession session) => SideBySide.RunAsync(
+        session.Used, partition => session.Shares.AskAsync(session.Ask(partition) with { ReleasesAll = true }));
+
+    private void Remove(ShareSession session)
+    {
+        _sessions.Remove((session.GroupId, session.MemberId));
+        _weight -= session.Weight;
+        Invariant.Require(_sessions.Count > 0 || _weight == 0, "share sessions give back all their weight");
+        session.Connection.Unregister();
+    }
+
+    /// <summary>
+    /// Removes the newest sessions of the largest holder until a session can grow. That holder keeps at least as much
+    /// as the one that grows, so it never takes the room back. Removes none if that is not enough.
+    /// </summary>
+    private bool TryMakeRoom(string holder, long growth, bool isNew, List<ShareSession> displaced)
+    {
+        var freed = 0L;
+        bool Fits() =>
+            _weight - freed + growth <= maxPartitions && (!isNew || _sessions.Count - displaced.Count < MaxSessions);
+        if (Fits())
+        {
+            return true;
+        }
+
+        var holders = _sessions.Values.ToLookup(static one => one.Holder);
+        var largest = holders.MaxBy(static some => some.Sum(static one => one.Weight))?.ToArray() ?? [];
+        var surplus = largest.Sum(static one => one.Weight) - holders[holder].Sum(static one => one.Weight) - growth;
+        foreach (var session in largest.OrderByDescending(static one => one.Number))
+        {
+            if (!Fits() && freed + session.Weight <= surplus)
+            {
+                freed += session.Weight;
+                displaced.Add(session);
+            }
+        }
+
+        if (!Fits())
+        {
+            return false;
+        }
+
+        displaced.ForEach(Remove);
+        return true;
     }
 }

@@ -423,13 +423,32 @@ let private sessions =
                 use connection = new CancellationTokenSource()
 
                 let enter id token =
-                    let struct (_, error) = sessions.Enter("g", id, 0, five, [||], token)
+                    let struct (_, error) = sessions.Enter("g", id, 0, five, [||], "g", token)
                     error
 
                 Expect.equal (enter "a" connection.Token) ErrorCode.None "the first"
                 Expect.equal (enter "b" CancellationToken.None) ErrorCode.ShareSessionLimitReached "no room"
                 connection.Cancel()
                 Expect.equal (enter "b" CancellationToken.None) ErrorCode.None "the room of the closed one"
+            })
+
+        deskTest "the holder with the most sessions loses its newest ones to another, until both are even" (fun desk ->
+            task {
+                let sessions = ShareSessions(desk.Broker.Cluster.Shares, 10L)
+
+                let enter epoch (holder: string) number =
+                    let struct (_, error) =
+                        sessions.Enter(holder, string number, epoch, [||], [||], holder, CancellationToken.None)
+
+                    error = ErrorCode.None
+
+                let admitted epoch holder =
+                    List.filter (enter epoch holder) [ 1..6 ]
+
+                Expect.equal (admitted 0 "ads") [ 1..5 ] "one holder gets the whole limit"
+                Expect.equal (admitted 0 "shop") [ 1; 2 ] "another holder"
+                Expect.equal (admitted 1 "ads") [ 1..3 ] "the oldest sessions go on"
+                Expect.equal (admitted 0 "ads") [ 1..3 ] "the room is not taken back"
             })
     ]
 
