@@ -82,7 +82,13 @@ module Units =
     /// stays, for the broker to judge.
     let configValue (name: string) (text: string) =
         let number =
-            if name.EndsWith(".ms", StringComparison.Ordinal) then
+            // The limits by prefix end with that prefix.
+            if name.StartsWith("tansu.max.partitions", StringComparison.Ordinal) then
+                None
+            elif
+                name.EndsWith(".ms", StringComparison.Ordinal)
+                || name.StartsWith("tansu.max.retention.ms.", StringComparison.Ordinal)
+            then
                 tryTime text
             elif name.EndsWith(".bytes", StringComparison.Ordinal) then
                 trySize text

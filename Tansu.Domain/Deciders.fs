@@ -49,6 +49,7 @@ type ShardDecider(settings: ShardSettings, firstLevel: int) =
 
         member _.SizeOf state = ShardSize.whole state
         member _.PrecedenceOf(state, command) = ShardSize.precedence state command
+        member _.PartsOf(state, command) = ShardSize.partsOf state command
         member _.OldestEntry state = Shard.oldestEntry state
         member _.ObjectsSinceMs state = state.ObjectsCollectedBeforeMs
         member _.UploadsOf(events, before, after) = NewObjects.uploaded events before after
@@ -83,6 +84,7 @@ type CatalogDecider(settings: CatalogSettings, firstLevel: int) =
             StateSize.Lasting(CatalogSize.whole state)
 
         member _.PrecedenceOf(_, command) = CatalogSize.precedence command
+        member _.PartsOf(_, command) = CatalogSize.partsOf command
 
         // Entries of the catalog have no payload.
         member _.OldestEntry _ = System.Int64.MaxValue

@@ -33,7 +33,8 @@ internal sealed class BrokerConfigs(Cluster cluster, BrokerSettings settings, st
         return ofAllBrokers
             ? DescribedConfig.OfAllBrokers(catalog)
             : [.. OfNetwork(), .. OfCluster(), .. OfRecords(), .. OfGroups(), .. OfNewGroups(), .. OfTransactions(),
-                .. DescribedConfig.OfDefaults(catalog), .. DescribedConfig.OfBroker(catalog, cluster.Self.Id)];
+                .. DescribedConfig.OfDefaults(catalog), .. DescribedConfig.OfLimits(catalog),
+                .. DescribedConfig.OfBroker(catalog, cluster.Self.Id)];
     }
 
     private IEnumerable<DescribedConfig> OfNetwork()

@@ -189,6 +189,14 @@ internal sealed class MetadataHandler(TopicAccess topicAccess, ClusterAccess clu
                     ? ErrorCode.LeaderNotAvailable
                     : outcomes[index].Error;
             }
+
+            // The response has no place for the reason.
+            if (outcomes[index].Error == ErrorCode.PolicyViolation && topicAccess.MayLog("rejected topics"))
+            {
+                topicAccess.Log.Warning(
+                    "Topic {Topic} was not created automatically for {Principal:l}: {Reason:l}",
+                    topics[index].Name, context.Connection.Principal, outcomes[index].Message);
+            }
         }
 
         return failures;

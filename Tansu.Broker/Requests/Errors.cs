@@ -91,6 +91,7 @@ internal static class Errors
         Refusal.Tags.CredentialNotFound => ErrorCode.ResourceNotFound,
         Refusal.Tags.InvalidUpdateVersion => ErrorCode.InvalidUpdateVersion,
         Refusal.Tags.FormatLevelTooLow => ErrorCode.UnsupportedVersion,
+        Refusal.Tags.PolicyViolation => ErrorCode.PolicyViolation,
         _ => ErrorCode.UnknownServerError,
     };
 
@@ -113,6 +114,7 @@ internal static class Errors
         { IsCredentialNotFound: true } => "Attempt to delete a user credential that does not exist",
         Refusal.InvalidUpdateVersion invalid => invalid.reason,
         Refusal.FormatLevelTooLow low => low.reason,
+        Refusal.PolicyViolation violation => violation.reason,
         _ => null,
     };
 

@@ -50,10 +50,18 @@ internal sealed record DescribedConfig(
             return Of(definition, definition.BrokerSynonym!, synonyms.Length == 0 ? null : synonyms[0].Value, synonyms);
         });
 
-    /// <summary>Returns the defaults for topics that are set for all brokers.</summary>
+    /// <summary>Returns the limits by prefix that are set.</summary>
+    public static IEnumerable<DescribedConfig> OfLimits(CatalogState catalog) =>
+        from limit in catalog.DefaultConfigs
+        where PrefixLimits.isLimit(limit.Key)
+        let synonym = new ConfigSynonym(limit.Key, limit.Value, ConfigSource.DynamicDefaultBroker)
+        select Of(PrefixLimits.definitionOf(limit.Key), limit.Key, limit.Value, [synonym]);
+
+    /// <summary>Returns the defaults and limits for topics that are set for all brokers.</summary>
     public static IEnumerable<DescribedConfig> OfAllBrokers(CatalogState catalog) => OfDefaults(catalog)
         .Where(static config => config.Source == ConfigSource.DynamicDefaultBroker)
-        .Select(static config => config with { Synonyms = [config.Synonyms[0]] });
+        .Select(static config => config with { Synonyms = [config.Synonyms[0]] })
+        .Concat(OfLimits(catalog));
 
     /// <summary>Returns the configurations that are set on a single broker.</summary>
     public static IEnumerable<DescribedConfig> OfBroker(CatalogState catalog, int nodeId)

@@ -282,7 +282,19 @@ module Catalog =
             | _, ValueSome refusal -> Error refusal
             | ValueNone, ValueNone -> Ok configs)
 
-    let private judgeNewTopic settings nowMs (state: CatalogState) (topic: NewTopic) =
+    let private limitsOf (state: CatalogState) =
+        LimitCheck(
+            state.DefaultConfigs,
+            state.TopicsById.Values
+            |> Seq.map (fun topic -> struct (topic.Name, topic.PartitionCount))
+        )
+
+    let private unlessLimited (reason: string option) (value: 'Value) =
+        match reason with
+        | Some reason -> Error(PolicyViolation reason)
+        | None -> Ok value
+
+    let private judgeNewTopic settings (limits: LimitCheck) nowMs (state: CatalogState) (topic: NewTopic) =
         match TopicName.validate topic.Name with
         | Error reason -> refuse (InvalidTopicName reason)
         | Ok() when state.TopicsByName.ContainsKey topic.Name -> refuse (TopicAlreadyExists topic.Name)
@@ -295,7 +307,12 @@ module Catalog =
         | Ok() when topic.ReplicationFactor < 1 || topic.ReplicationFactor > MaxReplicationFactor ->
             refuse (invalidReplicationFactor topic.ReplicationFactor)
         | Ok() ->
-            match validConfigs state Map.empty (TopicConfig.validateAll topic.Configs) with
+            match
+                validConfigs state Map.empty (TopicConfig.validateAll topic.Configs)
+                |> Result.bind (fun configs -> unlessLimited (limits.CheckRetention(topic.Name, None, configs)) configs)
+                |> Result.bind (fun configs ->
+                    unlessLimited (limits.TakePartitions(topic.Name, topic.PartitionCount)) configs)
+            with
             | Error refusal -> refuse refusal
             | Ok configs ->
                 let created: Topic = {
@@ -348,7 +365,7 @@ module Catalog =
 
         match
             FormatLevel.require HistoryRules.Level "Restoring a topic" state.Level,
-            judgeNewTopic settings 0L state asNew
+            judgeNewTopic settings (limitsOf state) 0L state asNew
         with
         | ValueSome refusal, _
         | ValueNone, (_, TopicRefused refusal) -> Error refusal
@@ -367,7 +384,7 @@ module Catalog =
         else
             Error(InvalidRequest "The restore was aborted because it took too long or `tansu erase` cancelled it.")
 
-    let private judgeNewPartitions settings (state: CatalogState) (request: PartitionsToAdd) =
+    let private judgeNewPartitions settings (limits: LimitCheck) (state: CatalogState) (request: PartitionsToAdd) =
         match state.TopicsByName.TryGetValue request.Topic with
         | true, topic when request.Count < topic.PartitionCount ->
             refuse (
@@ -383,8 +400,11 @@ module Catalog =
             let firstShard before =
                 before + Placement.shardOfKey (shardCount settings state - before) topic.Name
 
-            { topic with PartitionCount = request.Count }
-            |> growing settings state topic.PartitionCount firstShard (PartitionsAdded(topic.Id, request.Count))
+            match limits.TakePartitions(topic.Name, request.Count - topic.PartitionCount) with
+            | Some reason -> refuse (PolicyViolation reason)
+            | None ->
+                { topic with PartitionCount = request.Count }
+                |> growing settings state topic.PartitionCount firstShard (PartitionsAdded(topic.Id, request.Count))
         | _ -> refuse UnknownTopic
 
     let private judgeReplicationFactor (state: CatalogState) (request: ReplicationFactorChange) =
@@ -423,7 +443,7 @@ module Catalog =
         ||> Array.fold (fun configs change ->
             configs |> Result.bind (fun configs -> applyChange defaults configs change))
 
-    let private judgeConfigChanges (state: CatalogState) (request: TopicConfigChanges) =
+    let private judgeConfigChanges (limits: LimitCheck) (state: CatalogState) (request: TopicConfigChanges) =
         match state.TopicsByName.TryGetValue request.Topic with
         | true, topic ->
             let start = if request.ReplacesAll then Map.empty else topic.Configs
@@ -432,6 +452,8 @@ module Catalog =
                 applyChanges state.DefaultConfigs start request.Changes
                 |> Result.bind (TopicConfig.validateChanged topic.Configs)
                 |> validConfigs state topic.Configs
+                |> Result.bind (fun configs ->
+                    unlessLimited (limits.CheckRetention(topic.Name, Some topic.Configs, configs)) configs)
             with
             | Error refusal -> refuse refusal
             | Ok configs when configs = topic.Configs -> [], TopicChanged topic
@@ -446,6 +468,10 @@ module Catalog =
             | None -> Error $"Cannot update these configs dynamically: [{name}]"
 
         match change with
+        | SetConfig(name, value) when PrefixLimits.isLimit name ->
+            PrefixLimits.validate name value
+            |> Result.map (fun kept -> Some(SetConfig(name, kept)))
+        | DeleteConfig name when PrefixLimits.isLimit name -> Ok(Some change)
         | SetConfig(name, value) ->
             // Validate under the given name, so that the reason for a refusal names the config as the client did.
             named name (fun definition ->
@@ -474,7 +500,12 @@ module Catalog =
         | AllBrokers ->
             ofBrokerConfigs request.Changes
             |> Result.bind (applyChanges Map.empty start)
-            |> Result.bind (TopicConfig.validateChanged current)
+            |> Result.bind (fun configs ->
+                let limits, defaults =
+                    Map.partition (fun name _ -> PrefixLimits.isLimit name) configs
+
+                TopicConfig.validateChanged current defaults
+                |> Result.map (Map.foldBack Map.add limits))
             |> Result.mapError InvalidRequest
         | OneBroker _ ->
             applyChanges Map.empty start request.Changes
@@ -634,7 +665,7 @@ module Catalog =
         =
         match command with
         | CreateTopics(topics, validateOnly) ->
-            judgeEach settings state (judgeNewTopic settings context.NowMs) validateOnly topics
+            judgeEach settings state (judgeNewTopic settings (limitsOf state) context.NowMs) validateOnly topics
         | DeleteTopics topics -> judgeEach settings state (judgeDeletion context.NowMs) false topics
         | ConfirmTopicRemoved topicId when state.TopicsBeingRemoved.ContainsKey topicId -> {
             Events = [| TopicRemovalConfirmed topicId |]
@@ -642,13 +673,13 @@ module Catalog =
           }
         | ConfirmTopicRemoved _ -> { Events = [||]; Reply = CatalogDone }
         | CreatePartitions(requests, validateOnly) ->
-            judgeEach settings state (judgeNewPartitions settings) validateOnly requests
+            judgeEach settings state (judgeNewPartitions settings (limitsOf state)) validateOnly requests
         | ChangeReplicationFactors requests -> judgeEach settings state judgeReplicationFactor false requests
         | WithReplicas(assignments, command) ->
             decide settings state command context
             |> PreferredReplicas.assign state.Level assignments
         | AlterTopicConfigs(requests, validateOnly) ->
-            judgeEach settings state judgeConfigChanges validateOnly requests
+            judgeEach settings state (judgeConfigChanges (limitsOf state)) validateOnly requests
             |> Protection.withEpoch state context.NowMs
         | AlterOwnerConfigs(request, validateOnly) ->
             alterOwnerConfigs state request
@@ -692,7 +723,14 @@ module Catalog =
         | ReplacingTopic(topicId, command) ->
             let deletion, _ = judgeDeletion context.NowMs state (ById topicId)
             let without = List.fold (evolve settings) state deletion
-            let decision = decide settings without command context
+
+            // Limits never keep an existing topic from being recovered.
+            let defaults =
+                without.DefaultConfigs
+                |> Map.filter (fun name _ -> not (PrefixLimits.isLimit name))
+
+            let decision =
+                decide settings { without with DefaultConfigs = defaults } command context
 
             if decision.Events |> Array.exists _.IsTopicCreated then
                 { decision with Events = Array.append (List.toArray deletion) decision.Events }

@@ -63,6 +63,9 @@ let isOfAllowAcl (change: AuditedChange) =
     (change.Action = "create ACL" || change.Action = "delete ACL")
     && change.Details.StartsWith("Allow ", System.StringComparison.Ordinal)
 
+/// Whether a change creates a topic.
+let createsTopic (change: AuditedChange) = change.Action = "create topic"
+
 /// Whether a change deletes the topic with this name.
 let deletesTopic (name: string) (change: AuditedChange) =
     change.Action = "delete topic" && change.Subject = name

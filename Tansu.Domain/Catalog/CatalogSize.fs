@@ -21,7 +21,7 @@ let private ofTable (topic: Topic) =
 let private ofReplicas (nodes: int[]) =
     HeapBytes.MapEntry + 24L + 4L * int64 nodes.Length
 
-let private ofTopic (topic: Topic) =
+let internal ofTopic (topic: Topic) =
     3L * HeapBytes.MapEntry
     + 80L
     + 40L * int64 topic.Spreads.Length
@@ -38,7 +38,7 @@ let private ofOrigins (state: CatalogState) (topicId: TopicId) =
         + HeapBytes.ofText origin.OriginName
         + 8L * int64 origin.OriginEnds.Length)
 
-let private ofOwner (state: CatalogState) (owner: ConfigOwner) =
+let internal ofOwner (state: CatalogState) (owner: ConfigOwner) =
     match ofConfigs (Catalog.ownerConfigs state owner), owner with
     | 0L, _ -> 0L
     | configs, (AllBrokers | OneBroker _) -> configs + HeapBytes.MapEntry
@@ -172,3 +172,12 @@ let rec precedence (command: CatalogCommand) =
     | NoteRollback _
     | RegisterNode _
     | DeregisterNode _ -> Precedence.Upkeep
+
+/// The parts that a command may enlarge.
+let rec partsOf (command: CatalogCommand) =
+    match command with
+    | WithReplicas(_, command)
+    | Audited(_, command) -> partsOf command
+    | CreateTopics(topics, _) -> topics |> Array.map (_.Name >> StatePart.Topic)
+    | CreatePartitions(requests, _) -> requests |> Array.map (_.Topic >> StatePart.Topic)
+    | _ -> [||]

@@ -120,7 +120,8 @@ type CatalogState = {
     Lake: LakeState
     /// The length of the history, deleted topics, and restores under way.
     History: HistoryState
-    /// Defaults of topics that were set for the whole cluster, by the topics' names of the configurations.
+    /// Defaults of topics that were set for the whole cluster, by the topics' names of the configurations. Also
+    /// holds the `PrefixLimits`.
     DefaultConfigs: Map<string, string>
     /// Configurations of groups, by group id. Groups without any are left out.
     GroupConfigs: Map<string, Map<string, string>>

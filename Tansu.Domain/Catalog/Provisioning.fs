@@ -21,7 +21,12 @@ type QuotaSpec = {
 }
 
 /// The contents of a file for `tansu apply`, or the same facts about a cluster.
-type ClusterSpec = { TopicSpecs: TopicSpec[]; AclSpecs: Acl[]; QuotaSpecs: QuotaSpec[] }
+type ClusterSpec = {
+    TopicSpecs: TopicSpec[]
+    AclSpecs: Acl[]
+    QuotaSpecs: QuotaSpec[]
+    PrefixLimitSpecs: PrefixLimit[]
+}
 
 /// Compares a file with a cluster. No result deletes anything. Decision 0083 has the reasons.
 [<RequireQualifiedAccess>]
@@ -49,13 +54,19 @@ module Provisioning =
 
     /// The differences between a file and a cluster.
     type Plan = {
-        /// The topics, ACLs and quota entities that do not exist. A starting broker applies only these.
+        /// The topics, ACLs, quota entities and limits that do not exist. A starting broker applies only these.
         Missing: ClusterSpec
         /// The existing topics that differ.
         DriftedTopics: TopicDrift[]
         /// The limits that differ, of entities that already have quotas.
         DriftedQuotas: QuotaSpec[]
-    }
+        /// The limits by prefix that the cluster has with another value.
+        DriftedLimits: PrefixLimit[]
+    } with
+
+        /// The limits by prefix that are missing or differ.
+        member plan.ChangedLimits =
+            Array.append plan.Missing.PrefixLimitSpecs plan.DriftedLimits
 
     let private driftOf (actual: TopicSpec) (wanted: TopicSpec) =
         let differs name value =
@@ -94,12 +105,20 @@ module Provisioning =
         let oldQuotas, newQuotas =
             wanted.QuotaSpecs |> Array.partition (_.SpecEntity >> quotas.ContainsKey)
 
+        let isSet (limit: PrefixLimit) =
+            actual.PrefixLimitSpecs
+            |> Array.exists (fun other -> other = { limit with LimitValue = other.LimitValue })
+
+        let oldLimits, newLimits = Array.partition isSet wanted.PrefixLimitSpecs
+
         {
             Missing = {
                 TopicSpecs = newTopics
                 AclSpecs = Array.except actual.AclSpecs wanted.AclSpecs
                 QuotaSpecs = newQuotas
+                PrefixLimitSpecs = newLimits
             }
+            DriftedLimits = Array.except actual.PrefixLimitSpecs oldLimits
             DriftedTopics = oldTopics |> Array.choose (fun topic -> driftOf topics[topic.SpecName] topic)
             DriftedQuotas =
                 oldQuotas
@@ -118,6 +137,7 @@ module Provisioning =
                 }
         |]
         AclSpecs = Security.acls state.Security
+        PrefixLimitSpecs = PrefixLimits.ofConfigs state.DefaultConfigs
         QuotaSpecs = [|
             for KeyValue(entity, quotas) in state.Security.Quotas ->
                 {
@@ -126,6 +146,10 @@ module Provisioning =
                 }
         |]
     }
+
+    /// Whether a file's limits are set before its topics, which may need higher ones. A cluster's first limits come
+    /// last, because an export may have topics that are older than their limits.
+    let setsLimitsFirst (actual: ClusterSpec) = actual.PrefixLimitSpecs.Length > 0
 
     /// Returns the commands that create ACLs.
     let aclCommands (acls: Acl[]) : SecurityCommand[] = [|

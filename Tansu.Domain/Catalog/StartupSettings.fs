@@ -267,6 +267,12 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
         let facts = factsOf one _.Security.Quotas.ContainsKey(quota.SpecEntity)
         decide [ one ] { facts with IsRisky = facts.Novelty.IsReturned && mayRaise quota }
 
+    /// Decides on a limit by prefix.
+    member _.OfLimit(limit: PrefixLimit) =
+        let struct (name, value) = PrefixLimits.toConfig limit
+        let one = Fingerprints.make "config" name value
+        decide [ one ] (factsOf one _.DefaultConfigs.ContainsKey(name))
+
     /// Decides on the cluster's default for a topic config.
     member _.OfDefault(name: string, value: string) =
         let one = Fingerprints.make "config" name value

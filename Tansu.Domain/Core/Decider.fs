@@ -64,7 +64,7 @@ type StateSize = {
     }
 
 /// The order in which a broker refuses commands when the state's memory runs short. The number says how many eighths
-/// of that memory the lasting part may take after the command.
+/// of that memory the lasting part may take after the command. Half of the remainder is a reserve for small holders.
 type Precedence =
     /// The command adds a topic, partitions, a group or a transactional id.
     | NewWork = 5
@@ -76,6 +76,22 @@ type Precedence =
     | Settings = 8
     /// The command ends work, frees memory, or keeps the cluster running. A broker never refuses these.
     | Upkeep = 9
+
+/// A part of the state that a command may enlarge.
+[<RequireQualifiedAccess>]
+type StatePart =
+    /// A topic in the catalog.
+    | Topic of name: string
+    /// Partitions of a topic that get their first records.
+    | Partitions of topicId: TopicId
+    /// The producers that a topic's partitions remember.
+    | Producers of topicId: TopicId
+    /// A group.
+    | Group of groupId: string
+    /// A transactional id.
+    | Transaction of transactionalId: string
+    /// A subject of the schema registry.
+    | Subject of name: string
 
 /// The rules of one log. Both functions are total: `Decide` refuses by its reply, and `Evolve` only applies events.
 type IDecider<'State, 'Command, 'Event, 'Reply> =
@@ -94,6 +110,9 @@ type IDecider<'State, 'Command, 'Event, 'Reply> =
 
     /// The precedence of a command when memory is short.
     abstract PrecedenceOf: state: 'State * command: 'Command -> Precedence
+
+    /// The parts that a command may enlarge. None if it has no claim to the reserve for small holders.
+    abstract PartsOf: state: 'State * command: 'Command -> StatePart[]
 
     /// The oldest entry whose payload the state refers to; `Int64.MaxValue` when there is none. Older entries may be
     /// trimmed once a snapshot holds their events.

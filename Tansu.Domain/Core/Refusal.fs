@@ -90,3 +90,5 @@ type Refusal =
     | InvalidUpdateVersion of reason: string
     /// The command needs a higher format level than the cluster has.
     | FormatLevelTooLow of reason: string
+    /// The change would exceed a limit that the operator has set.
+    | PolicyViolation of reason: string

@@ -316,7 +316,7 @@ module internal RegistrySize =
         HeapBytes.MapEntry + 80L + Array.sumBy ofUse schema.Uses
 
     /// A version takes a record, and an entry for its id or among its schema's subjects.
-    let private ofSubject (name: string) (subject: Subject) =
+    let ofSubject (name: string) (subject: Subject) =
         HeapBytes.MapEntry
         + 8L
         + HeapBytes.ofText name

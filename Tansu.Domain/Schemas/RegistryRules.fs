@@ -273,6 +273,15 @@ type RegistryDecider(isCopy: bool) =
         // Deletions need no room, and so are never refused.
         member _.PrecedenceOf(_, _) = Precedence.NewWork
 
+        member _.PartsOf(_, command) =
+            match command with
+            | RegisterSchema { Subject = subject }
+            | UpdateConfig(subject, _)
+            | SetMode(subject, _, _) -> [| StatePart.Subject subject |]
+            | DeleteVersion _
+            | DeleteSubject _
+            | ResetConfig _ -> [||]
+
         // The texts of schemas are read from their entries.
         member _.OldestEntry state =
             state.Schemas.Values

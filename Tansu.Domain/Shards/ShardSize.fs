@@ -34,6 +34,9 @@ let private PartBytes = 72L
 [<Literal>]
 let private ObjectBytes = 248L
 
+let internal ofProducers (partition: Partition) =
+    int64 partition.Producers.Count * ProducerBytes
+
 let private ofPartition (partition: Partition) =
     let places = int64 partition.Chunks.Places
 
@@ -41,13 +44,16 @@ let private ofPartition (partition: Partition) =
         IndexBytes = if places = 0L then 0L else (places + 1L) * ChunkBytes
         LastingBytes =
             int64 partition.Pages.Count * PageBytes
-            + int64 partition.Producers.Count * ProducerBytes
+            + ofProducers partition
             + int64 partition.OpenTransactions.Count * (HeapBytes.MapEntry + 64L)
             + int64 partition.AbortedTransactions.Count * AbortedBytes
             + int64 partition.AbortedPages.Length * ArchivedBytes
     }
 
-let private ofTransaction (transactionalId: string) (transaction: Transaction) =
+let internal withoutProducers (partition: Partition) =
+    PartitionBytes + (ofPartition partition).LastingBytes - ofProducers partition
+
+let internal ofTransaction (transactionalId: string) (transaction: Transaction) =
     let entries = 1 + transaction.Partitions.Count + transaction.Groups.Count
 
     112L
@@ -165,3 +171,22 @@ let precedence (state: ShardState) (command: ShardCommand) =
     | RaiseShardEpoch _
     | Destroy _
     | WriteMarkers _ -> Precedence.Upkeep
+
+/// The parts that a command may enlarge.
+let partsOf (state: ShardState) (command: ShardCommand) =
+    let ofBatches (batches: BatchToAppend[]) =
+        batches
+        |> Array.map (fun ({ Partition = key }: BatchToAppend) ->
+            if state.Partitions.ContainsKey key then
+                StatePart.Producers key.TopicId
+            else
+                StatePart.Partitions key.TopicId)
+        |> Array.distinct
+
+    match command with
+    | AskGroup(groupId, _)
+    | CommitInGroupAndTransaction(groupId = groupId) -> [| StatePart.Group groupId |]
+    | AskTransaction(id, _) -> [| StatePart.Transaction id |]
+    | AppendBatches batches
+    | AppendInTransaction(_, _, batches) -> ofBatches batches
+    | _ -> [||]

@@ -44,6 +44,7 @@ public sealed class Cluster : IAsyncDisposable
     private readonly Housekeeper _housekeeper;
     private readonly UrgentCompaction _urgent;
     private readonly UrgentArchiving _archiving;
+    private readonly StateCensusJob _census;
     private readonly NodeListeners _nodeListeners;
     private readonly NodeLease? _nodeLease;
     private readonly CatalogNews? _catalogNews;
@@ -158,6 +159,7 @@ public sealed class Cluster : IAsyncDisposable
         DataStore = store.Data is { } data ? new(shards, store, data, turn, moving, options) : null;
         _urgent = new UrgentCompaction(catalog, shards, StateBudget, Disk, turn, options);
         _archiving = new UrgentArchiving(shards, StateBudget, options);
+        _census = new StateCensusJob(catalog, shards, Schemas, StateBudget, options.TimeProvider);
         var clients = new ClientExpiry(catalog, logs.ShardOpener.Settings, options);
         _duties = new(catalog, shards, nodes, History, Schemas, DataStore, clients, options, turn.Stopping);
         _housekeeper = new(_duties, turn, options)
@@ -691,6 +693,7 @@ public sealed class Cluster : IAsyncDisposable
 
         StateBudget.OnIndexLarge = _urgent.Job.Wake;
         StateBudget.OnLastingLarge = _archiving.Job.Wake;
+        StateBudget.OnCensusDue = _census.Job.Wake;
         Disk?.OnShort = _urgent.Job.Wake;
         _shards.ForEach(shard =>
         {
@@ -699,7 +702,7 @@ public sealed class Cluster : IAsyncDisposable
             _runner.Start(Stage.Coordination, shard.Groups.Job);
         });
         _runner.Start(Stage.Housekeeping, _housekeeper.Job, _urgent.Job, _archiving.Job, DataStore?.Job, _tables?.Job);
-        _runner.Start(Stage.Coordination, Transactions.Job, _parent?.Job, _catalog.Backlogs.Job);
+        _runner.Start(Stage.Coordination, Transactions.Job, _parent?.Job, _catalog.Backlogs.Job, _census.Job);
         _runner.Start(Stage.Lease, _nodeLease?.Job);
         cuts.OnCut = () => _nodeLease?.Job.Wake();
         Standby?.Start(_runner);

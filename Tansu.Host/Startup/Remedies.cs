@@ -41,6 +41,13 @@ internal static class Remedies
         return ($"tansu acl create {words}", $"tansu acl delete {words} --execute");
     }
 
+    /// <summary>The commands that set and delete a limit by prefix.</summary>
+    public static (string Apply, string Revert) Of(PrefixLimit limit)
+    {
+        var (name, value) = PrefixLimits.toConfig(limit);
+        return ($"tansu config set --broker default {name}={value}", $"tansu config set --broker default {name}=");
+    }
+
     /// <summary>The commands that set and delete an entity's quotas.</summary>
     public static (string Apply, string Revert) Of(QuotaSpec quota)
     {

@@ -5,10 +5,12 @@ using Tansu.Broker.Settings;
 using Tansu.CommandLine;
 using Tansu.Domain;
 using Tansu.Tool.Applying;
+using ConfigChange = Tansu.Domain.ConfigChange;
+using ConfigOwner = Tansu.Domain.ConfigOwner;
 
 namespace Tansu.Host.Startup;
 
-/// <summary>Creates the topics, ACLs and quotas of <c>--apply</c> that are new and missing. Alters nothing.</summary>
+/// <summary>Creates the entries of <c>--apply</c> that are new and missing. Alters nothing.</summary>
 internal sealed class StartupFile(ClusterFile file)
 {
     private const int TopicsPerCommand = 1000;
@@ -29,6 +31,8 @@ internal sealed class StartupFile(ClusterFile file)
             aclSpecs: [.. aclsByEntry.SelectMany(static some => some).Distinct()],
             quotaSpecs: Array.FindAll(spec.QuotaSpecs, quota =>
                 changes.Note(changes.Settings.OfQuota(quota), "a quota", Remedies.Of(quota))),
+            prefixLimitSpecs: Array.FindAll(spec.PrefixLimitSpecs, limit =>
+                changes.Note(changes.Settings.OfLimit(limit), "a limit", Remedies.Of(limit))),
             topicSpecs: topicSpecs);
         var acls = Provisioning.aclCommands(missing.AclSpecs);
         if (acls.Length > 0 && broker.Authorizer is AclAuthorizer authorizer && authorizer.WouldLockOut(acls))
@@ -43,7 +47,9 @@ internal sealed class StartupFile(ClusterFile file)
             topic.SpecPartitions > 0 ? topic.SpecPartitions : broker.Settings.Get(BrokerFlags.DefaultPartitions),
             topic.SpecReplicas > 0 ? topic.SpecReplicas : BrokerSettings.DefaultReplicationFactor,
             topic.SpecConfigs));
-        await CreateAsync(changes, topics, validateOnly: true);
+        await CreateAsync(broker, changes, topics, validateOnly: true);
+        var limitsFirst = Provisioning.setsLimitsFirst(Provisioning.ofCatalog(broker.Cluster.Catalog));
+        await SetLimitsAsync(changes, limitsFirst ? missing.PrefixLimitSpecs : []);
 
         // ACLs come first, since other brokers serve a topic as soon as it exists.
         await changes.SubmitAsync(acls.Concat(missing.QuotaSpecs.Select(Provisioning.quotaCommand)));
@@ -52,13 +58,16 @@ internal sealed class StartupFile(ClusterFile file)
             await imported.CreateTopicsAsync();
         }
 
-        var created = await CreateAsync(changes, topics, validateOnly: false);
+        var created = await CreateAsync(broker, changes, topics, validateOnly: false);
+        await SetLimitsAsync(changes, limitsFirst ? [] : missing.PrefixLimitSpecs);
         await changes.RecordAsync();
         broker.Log.Information(
             "Applied {File:l}: created {Topics} topics, {Acls} ACLs and {Quotas} quotas",
             file.Path, created, missing.AclSpecs.Length, missing.QuotaSpecs.Length);
         var plan = Provisioning.plan(Provisioning.ofCatalog(broker.Cluster.Catalog), spec);
-        if (plan.DriftedTopics.Length + plan.DriftedQuotas.Length + CountOf(plan.Missing) is > 0 and var drifted)
+        var drifted = plan.DriftedTopics.Length + plan.DriftedQuotas.Length + plan.ChangedLimits.Length
+            + CountOf(plan.Missing);
+        if (drifted > 0)
         {
             broker.Log.Warning(
                 "{Count} topics, ACLs or quotas differ from {File:l} or were deleted, and were left unchanged. "
@@ -68,7 +77,32 @@ internal sealed class StartupFile(ClusterFile file)
 
     private static int CountOf(ClusterSpec spec) => spec.TopicSpecs.Length + spec.AclSpecs.Length + spec.QuotaSpecs.Length;
 
-    private async Task<int> CreateAsync(StartupChanges changes, NewTopic[] topics, bool validateOnly)
+    /// <summary>A team that has reached its limit must not keep brokers from starting.</summary>
+    private static void Report(BrokerCore broker, string problem, Refusal refusal, bool validateOnly)
+    {
+        if (!refusal.IsPolicyViolation)
+        {
+            throw new ClusterFileException(problem);
+        }
+
+        if (!validateOnly)
+        {
+            broker.Log.Warning("{Problem:l} Then run `tansu apply`", problem);
+        }
+    }
+
+    private static async Task SetLimitsAsync(StartupChanges changes, PrefixLimit[] limits)
+    {
+        if (limits.Length > 0)
+        {
+            var sets = limits.Select(PrefixLimits.toConfig)
+                .Select(static one => ConfigChange.NewSetConfig(one.Item1, one.Item2));
+            await changes.SubmitAsync(
+                CatalogCommand.NewAlterOwnerConfigs(new(ConfigOwner.AllBrokers, false, [.. sets]), false));
+        }
+    }
+
+    private async Task<int> CreateAsync(BrokerCore broker, StartupChanges changes, NewTopic[] topics, bool validateOnly)
     {
         var created = 0;
         foreach (var some in topics.Chunk(TopicsPerCommand))
@@ -79,7 +113,7 @@ internal sealed class StartupFile(ClusterFile file)
                 // Another broker that starts at the same time may have created the topic.
                 if (reply is TopicReply.TopicRefused { refusal: { IsTopicAlreadyExists: false } refusal })
                 {
-                    throw new ClusterFileException($"{file.PlaceOf(topic.Name)}: {Errors.Describe(refusal)}");
+                    Report(broker, $"{file.PlaceOf(topic.Name)}: {Errors.Describe(refusal)}", refusal, validateOnly);
                 }
 
                 created += reply.IsTopicChanged ? 1 : 0;

@@ -25,6 +25,7 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     private long _lastingBytes;
     private long _waitCount;
     private long _refusalCount;
+    private volatile Counted? _counted;
 
     /// <summary>The most memory for all states, in bytes.</summary>
     public long CapacityBytes => capacityBytes;
@@ -57,6 +58,15 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
 
     /// <summary>Called after each change or refusal while the lasting part is large. Must not block or throw.</summary>
     internal Action? OnLastingLarge { get; set; }
+
+    /// <summary>The large holders, as last counted; null while the lasting part is small.</summary>
+    public StateCensus? Census => _counted?.Census;
+
+    /// <summary>The memory from which the census lists a holder.</summary>
+    internal long LargeHolderBytes => Math.Max(1, capacityBytes / 128);
+
+    /// <summary>Called when <see cref="Census"/> should be renewed or dropped. Must not block or throw.</summary>
+    internal Action? OnCensusDue { get; set; }
 
     /// <summary>Whether a produce request with this many batches has to wait for compaction.</summary>
     public bool MustWait(int batches) => IndexShare(Size) > (batches <= FewBatches ? 7.0 / 8 : 3.0 / 8);
@@ -95,7 +105,18 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
         {
             OnLastingLarge?.Invoke();
         }
+
+        // Most commits leave the lasting part as it is.
+        var drift = Size.LastingBytes - _counted?.LastingBytes;
+        if (drift is { } bytes ? Math.Abs(bytes) > capacityBytes / 256 || !IsLastingLarge : IsLastingLarge)
+        {
+            OnCensusDue?.Invoke();
+        }
     }
+
+    /// <summary>Sets <see cref="Census"/>, with the size of the lasting part before it was taken.</summary>
+    internal void SetCensus(StateCensus? census, long lastingBytes) =>
+        _counted = census is null ? null : new(census, lastingBytes);
 
     /// <summary>Whether the states may grow by this much whatever the precedence of their commands.</summary>
     internal bool IsAmpleFor(StateSize growth) =>
@@ -106,9 +127,10 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
 
     /// <summary>Returns the refusal of a command that does not fit, and reports it; null if the command fits.</summary>
     /// <param name="precedence">The command's precedence.</param>
+    /// <param name="parts">The parts of the state that the command enlarges.</param>
     /// <param name="growth">The memory that the command adds.</param>
     /// <param name="unpublished">The memory that the commands before it in its round add.</param>
-    internal StateFullException? Judge(Precedence precedence, StateSize growth, StateSize unpublished)
+    internal StateFullException? Judge(Precedence precedence, StatePart[] parts, StateSize growth, StateSize unpublished)
     {
         if (precedence == Precedence.Upkeep || growth is { IndexBytes: <= 0, LastingBytes: <= 0 })
         {
@@ -117,7 +139,9 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
 
         var after = Size + unpublished + growth;
         var mostLasting = MostLastingBytes(precedence);
-        if (growth.LastingBytes > 0 && after.LastingBytes > mostLasting)
+        if (growth.LastingBytes > 0
+            && after.LastingBytes > mostLasting
+            && !TryUseReserve(mostLasting, parts, growth, after))
         {
             OnLastingLarge?.Invoke();
             return Refuse(
@@ -149,10 +173,47 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
 
     private long MostLastingBytes(Precedence precedence) => capacityBytes / 8 * (int)precedence;
 
+    /// <summary>
+    /// Lets a command use half of the memory above its usual limit, if it leaves as much of that free as its holder
+    /// has. The largest holder thus gets none, and each further one leaves room for smaller ones.
+    /// </summary>
+    private bool TryUseReserve(long mostLasting, StatePart[] parts, StateSize growth, StateSize after)
+    {
+        if (_counted is not { } counted || parts.Length == 0)
+        {
+            return false;
+        }
+
+        // The growth since the census may all belong to this holder.
+        var freeBytes = mostLasting + ((capacityBytes - mostLasting) / 2) - after.LastingBytes;
+        if (StateHolders.bytesHeld(counted.Census, parts) + counted.AdmittedBytes + growth.LastingBytes > freeBytes)
+        {
+            return false;
+        }
+
+        if (counted.Admit(growth.LastingBytes) > LargeHolderBytes)
+        {
+            OnCensusDue?.Invoke();
+        }
+
+        return true;
+    }
+
     private StateFullException Refuse(string reason)
     {
         Interlocked.Increment(ref _refusalCount);
         _refusals.Tell($"A request was rejected. {reason}");
         return new StateFullException($"{reason}.");
+    }
+
+    private sealed record Counted(StateCensus Census, long LastingBytes)
+    {
+        private long _admittedBytes;
+
+        /// <summary>The memory that commands have taken from the reserve under this census.</summary>
+        public long AdmittedBytes => Volatile.Read(ref _admittedBytes);
+
+        /// <summary>Adds to <see cref="AdmittedBytes"/>, and returns the sum.</summary>
+        public long Admit(long bytes) => Interlocked.Add(ref _admittedBytes, bytes);
     }
 }

@@ -128,8 +128,12 @@ internal sealed class Round<TState, TCommand, TEvent, TReply>(
             }
 
             var (after, growth) = decider.Evolve(State, decision.Events, here);
-            if (!budget.IsAmpleFor(Growth + growth)
-                && budget.Judge(decider.PrecedenceOf(whole, pending.Command), growth, Growth) is { } refusal)
+            var refusal = budget.IsAmpleFor(Growth + growth) ? null : budget.Judge(
+                decider.PrecedenceOf(whole, pending.Command),
+                growth.LastingBytes > 0 ? decider.PartsOf(whole, pending.Command) : [],
+                growth,
+                Growth);
+            if (refusal is not null)
             {
                 pending.Refuse(refusal);
                 isAnyRefused = true;

@@ -20,7 +20,9 @@ internal sealed class ApplyCommand(KafkaClient client, CommandOutput output, Can
     {
         var file = ClusterFile.Read("apply", path);
         var inherited = new List<(string Topic, string Config)>();
-        var plan = Provisioning.plan(await ReadAsync(file.Spec, inherited), file.Spec);
+        var actual = await ReadAsync(file.Spec, inherited);
+        var plan = Provisioning.plan(actual, file.Spec);
+        var limitsFirst = Provisioning.setsLimitsFirst(actual);
         var changes = ChangesOf(plan).ToList();
         var warnings = plan.DriftedTopics.SelectMany(
             WarningsOf, (drift, warning) => $"{file.PlaceOf(drift.Wanted.SpecName)}: {warning}").ToList();
@@ -35,11 +37,11 @@ internal sealed class ApplyCommand(KafkaClient client, CommandOutput output, Can
         changes.ForEach(change => output.Line(
             $"{change.Action} {change.Kind} {change.Name}{(change.Details.Length > 0 ? ": " : "")}{change.Details}"));
         warnings.ForEach(warning => output.Notice($"warning: {warning}"));
-        await new PlanSender(client, file, output, validateOnly: true, token).SendAsync(plan);
+        await new PlanSender(client, file, output, validateOnly: true, token).SendAsync(plan, limitsFirst);
         var executes = execute && !output.HasFailed;
         if (executes)
         {
-            await new PlanSender(client, file, output, validateOnly: false, token).SendAsync(plan);
+            await new PlanSender(client, file, output, validateOnly: false, token).SendAsync(plan, limitsFirst);
         }
 
         var counted = changes.Count == 1 ? "1 change" : $"{changes.Count} changes";
@@ -95,6 +97,12 @@ internal sealed class ApplyCommand(KafkaClient client, CommandOutput output, Can
             yield return new("set", "quota", string.Join(' ', parts), Listed(limits));
         }
 
+        foreach (var limit in plan.ChangedLimits)
+        {
+            var details = $"{ClusterFile.KeyOf(limit.LimitedKind)}={limit.LimitValue}";
+            yield return new("set", "limit", ClusterFile.PrefixOf(limit), details);
+        }
+
         foreach (var acl in plan.Missing.AclSpecs)
         {
             yield return new("create", "acl", AclCommands.Describe(acl), "");
@@ -143,7 +151,8 @@ internal sealed class ApplyCommand(KafkaClient client, CommandOutput output, Can
         return new(
             await reader.TopicsAsync(topics.ContainsKey, IsDeclared),
             wanted.AclSpecs.Length > 0 ? await reader.AclsAsync() : [],
-            wanted.QuotaSpecs.Length > 0 ? await reader.QuotasAsync() : []);
+            wanted.QuotaSpecs.Length > 0 ? await reader.QuotasAsync() : [],
+            wanted.PrefixLimitSpecs.Length > 0 ? await reader.LimitsAsync() : []);
 
         bool IsDeclared(string topic, DescribeConfigsResponse.DescribeConfigsResourceResult config)
         {

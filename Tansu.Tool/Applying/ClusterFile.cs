@@ -10,17 +10,21 @@ using Tansu.Tool.Connecting;
 
 namespace Tansu.Tool.Applying;
 
-/// <summary>A validated file with topics, ACLs and quotas. docs/guides/topics-from-a-file.md has the format.</summary>
+/// <summary>A validated file with topics, ACLs, quotas and limits. See docs/guides/topics-from-a-file.md.</summary>
 internal sealed class ClusterFile
 {
     /// <summary>The name that stands for a default quota, as in <c>tansu quota</c>.</summary>
     public const string DefaultEntity = "default";
+
+    /// <summary>The prefix that stands for all names without a limit of their own.</summary>
+    public const string OtherNames = "*";
 
     private static readonly string[] ConfigNames = Array.ConvertAll(TopicConfig.definitions, static one => one.Name);
 
     private readonly Dictionary<string, (TopicSpec Spec, FileNode Node)> _topics = [];
     private readonly Dictionary<Acl, FileNode> _acls = [];
     private readonly Dictionary<QuotaEntity, (QuotaSpec Spec, FileNode Node)> _quotas = [];
+    private readonly Dictionary<string, string> _limits = [];
 
     /// <summary>Parses the text of a file.</summary>
     /// <exception cref="ClusterFileException">The file is invalid.</exception>
@@ -31,16 +35,18 @@ internal sealed class ClusterFile
         {
             // As in Compose files, keys that start with x- hold anchors.
             var extensions = document.Entries?.Keys.Where(static key => key is ['x', '-', ..]) ?? [];
-            document.ExpectKeys("the file", ["topics", "acls", "quotas", .. extensions]);
+            document.ExpectKeys("the file", ["topics", "acls", "quotas", "limits", .. extensions]);
             document["topics"]?.AsList("topics").ForEach(AddTopic);
             document["acls"]?.AsList("acls").ForEach(AddAcls);
             document["quotas"]?.AsList("quotas").ForEach(AddQuota);
+            document["limits"]?.AsList("limits").ForEach(AddLimits);
         }
 
         Spec = new(
             [.. _topics.Values.Select(static one => one.Spec)],
             [.. _acls.Keys],
-            [.. _quotas.Values.Select(static one => one.Spec)]);
+            [.. _quotas.Values.Select(static one => one.Spec)],
+            PrefixLimits.ofConfigs(MapModule.OfSeq(_limits.Select(static one => Tuple.Create(one.Key, one.Value)))));
     }
 
     /// <summary>The path as the user gave it.</summary>
@@ -75,6 +81,13 @@ internal sealed class ClusterFile
 
     /// <summary>The key for one of Kafka's entity types.</summary>
     public static string KeyOf(string entityType) => entityType == ClientQuota.ClientId ? "clientId" : entityType;
+
+    /// <summary>The key for a kind of limit.</summary>
+    public static string KeyOf(LimitKind kind) => kind.IsPartitions ? "partitions" : "retention.ms";
+
+    /// <summary>A limit's prefix as the file has it.</summary>
+    public static string PrefixOf(PrefixLimit limit) =>
+        limit.LimitedPrefix.Length == 0 ? OtherNames : limit.LimitedPrefix;
 
     /// <summary>The file, line and name of a topic, for the start of a message.</summary>
     public string PlaceOf(string topic) => $"{_topics[TopicName.collisionKey(topic)].Node.Place}: topic {topic}";
@@ -184,6 +197,27 @@ internal sealed class ClusterFile
         if (host != AclModule.Wildcard && !IPAddress.TryParse(host.Split('/')[0], out _))
         {
             Warnings.Add($"{node.Place}: host '{host}' matches no client; use an IP address");
+        }
+    }
+
+    private void AddLimits(FileNode node)
+    {
+        LimitKind[] kinds = [LimitKind.Partitions, LimitKind.Retention];
+        node.ExpectKeys("a limit", ["prefix", .. kinds.Select(KeyOf)]);
+        var prefix = Required(node, "prefix").Text("prefix");
+        if (node.Entries!.Count == 1)
+        {
+            throw node.Error("a prefix needs a limit, such as 'partitions: 500'");
+        }
+
+        foreach (var kind in kinds)
+        {
+            var name = PrefixLimits.nameOf(kind, prefix == OtherNames ? "" : prefix);
+            if (node[KeyOf(kind)] is { } value && !_limits.TryAdd(
+                name, Valid(value, PrefixLimits.validate(name, Units.configValue(name, value.Text(KeyOf(kind)))))))
+            {
+                throw value.Error($"the prefix '{prefix}' already has a limit for {KeyOf(kind)}");
+            }
         }
     }
 

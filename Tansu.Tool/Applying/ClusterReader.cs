@@ -8,7 +8,7 @@ using Config = Tansu.Codec.Messages.DescribeConfigsResponse.DescribeConfigsResou
 
 namespace Tansu.Tool.Applying;
 
-/// <summary>Reads the topics, ACLs and quotas of any Kafka cluster.</summary>
+/// <summary>Reads the topics, ACLs, quotas and limits of any Kafka cluster.</summary>
 internal sealed class ClusterReader(KafkaClient client, CancellationToken token)
 {
     /// <summary>A response has about forty configs per topic, and must fit into a small broker's memory.</summary>
@@ -74,6 +74,13 @@ internal sealed class ClusterReader(KafkaClient client, CancellationToken token)
             static one => KafkaError.Of(one.ErrorCode, one.ErrorMessage),
             token);
         return [.. (response.Entries ?? []).Select(QuotaOf).OrderBy(static quota => quota.SpecEntity)];
+    }
+
+    /// <summary>Reads the limits by prefix. Other clusters than Tansu have none.</summary>
+    public async Task<PrefixLimit[]> LimitsAsync()
+    {
+        var configs = await new KafkaAdmin(client).DescribeConfigsAsync(ConfigResourceType.Broker, "", token);
+        return PrefixLimits.ofConfigs(MapModule.OfSeq(configs.Select(one => Tuple.Create(one.Name, one.Value ?? ""))));
     }
 
     private static QuotaSpec QuotaOf(DescribeClientQuotasResponse.EntryData entry)

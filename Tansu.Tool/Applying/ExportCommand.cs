@@ -24,6 +24,7 @@ internal sealed class ExportCommand(KafkaClient client, CommandOutput output, Ca
             IsExported);
         var acls = isWhole ? await SectionAsync("ACLs", reader.AclsAsync()) : [];
         var quotas = isWhole ? await SectionAsync("quotas", reader.QuotasAsync()) : [];
+        var limits = isWhole ? await LimitsAsync(reader) : [];
         var entries = acls.GroupBy(acl => (acl.Resource, acl.Entry.Principal, acl.Entry.Host, acl.Entry.Permission));
         if (output.IsJson)
         {
@@ -39,6 +40,34 @@ internal sealed class ExportCommand(KafkaClient client, CommandOutput output, Ca
             json.WriteObjects("topics", topics, topic => WriteTopic(json, topic));
             json.WriteObjects("acls", entries, entry => WriteAcls(json, [.. entry]));
             json.WriteObjects("quotas", quotas.Where(IsExported), quota => WriteQuota(json, quota));
+
+            // Versions before 0.9.0 reject the key.
+            if (limits.Length > 0)
+            {
+                json.WriteObjects("limits", limits.GroupBy(ClusterFile.PrefixOf), some => WriteLimits(json, some));
+            }
+        }
+    }
+
+    /// <summary>The quotas need the same ACL and report its lack, and other brokers may reject the request.</summary>
+    private static async Task<PrefixLimit[]> LimitsAsync(ClusterReader reader)
+    {
+        try
+        {
+            return await reader.LimitsAsync();
+        }
+        catch (KafkaClientException failure) when (failure.Error is not null && !failure.IsRetriable)
+        {
+            return [];
+        }
+    }
+
+    private static void WriteLimits(Utf8JsonWriter json, IGrouping<string, PrefixLimit> limits)
+    {
+        json.WriteString("prefix", limits.Key);
+        foreach (var limit in limits)
+        {
+            json.WriteNumber(ClusterFile.KeyOf(limit.LimitedKind), limit.LimitValue);
         }
     }
 

@@ -16,11 +16,17 @@ internal sealed class PlanSender(
     /// <summary>Kafka's controller rejects a request that needs more than 10,000 metadata records.</summary>
     private const int MaxRecords = 9000;
 
+    /// <summary>Whether this is a dry run with new limits, by which the cluster cannot judge topics yet.</summary>
+    private bool _hasPendingLimits;
+
     private int TimeoutMs => (int)client.Options.Timeout.TotalMilliseconds;
 
     /// <summary>Validates or applies the plan.</summary>
-    public async Task SendAsync(Provisioning.Plan plan)
+    /// <param name="plan">The changes.</param>
+    /// <param name="limitsFirst">See <see cref="Provisioning.setsLimitsFirst"/>.</param>
+    public async Task SendAsync(Provisioning.Plan plan, bool limitsFirst)
     {
+        await SetLimitsAsync(limitsFirst ? plan.ChangedLimits : []);
         foreach (var batch in Batches(plan.Missing.TopicSpecs))
         {
             await CreateAsync(batch);
@@ -41,6 +47,8 @@ internal sealed class PlanSender(
         {
             await SetQuotasAsync(batch);
         }
+
+        await SetLimitsAsync(limitsFirst ? [] : plan.ChangedLimits);
 
         // ACLs come last and in one request, since they may take away this client's own access.
         if (!validateOnly && !output.HasFailed)
@@ -140,8 +148,30 @@ internal sealed class PlanSender(
         response => response.Entries.Select(one =>
             new Outcome<string>($"{file.Path}: quotas", KafkaError.Of(one.ErrorCode, one.ErrorMessage))));
 
-    private Outcome<string> OfTopic(string name, ErrorCode code, string? message) =>
-        new(file.PlaceOf(name), KafkaError.Of(code, message));
+    private async Task SetLimitsAsync(PrefixLimit[] limits)
+    {
+        if (limits.Length == 0)
+        {
+            return;
+        }
+
+        _hasPendingLimits = validateOnly;
+        var resource = new IncrementalAlterConfigsRequest.AlterConfigsResource
+        {
+            ResourceType = (sbyte)ConfigResourceType.Broker,
+            ResourceName = "",
+            Configs = [.. limits.Select(PrefixLimits.toConfig).Select(static config =>
+                new IncrementalAlterConfigsRequest.AlterableConfig { Name = config.Item1, Value = config.Item2 })],
+        };
+        await AskAsync(
+            new IncrementalAlterConfigsRequest { ValidateOnly = validateOnly, Resources = [resource] },
+            response => response.Responses.Select(one =>
+                new Outcome<string>($"{file.Path}: limits", KafkaError.Of(one.ErrorCode, one.ErrorMessage))));
+    }
+
+    private Outcome<string> OfTopic(string name, ErrorCode code, string? message) => new(
+        file.PlaceOf(name),
+        _hasPendingLimits && code == ErrorCode.PolicyViolation ? null : KafkaError.Of(code, message));
 
     private async Task AskAsync<TRequest, TResponse>(
         IRequest<TRequest, TResponse> request, Func<TResponse, IEnumerable<Outcome<string>>> outcomesOf)

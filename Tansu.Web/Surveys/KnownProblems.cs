@@ -36,7 +36,7 @@ internal static class KnownProblems
         problems.Add(
             "connections",
             "Find the client with `tansu connections`, or raise --max-connections or --max-connections-per-ip.",
-            () => hasRefused() ? "Too many connections: some were rejected in the last five minutes." : null);
+            () => FindConnectionProblem(listeners is [var first, ..] ? first.Resources.Admission : null, hasRefused()));
         problems.Add(
             "certificate",
             "Replace the certificate files. The broker reloads them without a restart.",
@@ -59,6 +59,14 @@ internal static class KnownProblems
     private static void AddRequests(ProblemSources problems, string kind, string requests, RequestMonitor? monitor) =>
         problems.Add(kind, () =>
             monitor?.Failure is { } failure ? StoreProblems.Of(kind, requests, failure, monitor.Since) : null);
+
+    private static string? FindConnectionProblem(ConnectionAdmission? admission, bool hasRejectedLately)
+    {
+        var text = hasRejectedLately ? "Too many connections: some were rejected in the last five minutes."
+            : admission is { IsFull: true } ? "The broker is at its connection limit."
+            : null;
+        return text is not null && admission?.DescribeLargest() is { } holder ? $"{text} {holder}" : text;
+    }
 
     private static ProblemReport? FindSpaceProblem(Cluster cluster)
     {
@@ -147,10 +155,7 @@ internal static class KnownProblems
         problems.Add(
             "memory",
             "Raise --memory-limit on all brokers, or delete topics and groups.",
-            () => hasRefused()
-                ? "Cluster state reached its memory limit: changes were rejected in the last five minutes."
-                : state.IsLastingLarge ? "Cluster state is approaching its memory limit."
-                : null);
+            () => StateProblem.Describe(state, hasRefused()));
 
         // Jobs fail with the store, and the name of one, such as the standby's, would point to the wrong cause.
         problems.Add(

@@ -11,6 +11,8 @@ let tests =
         PartitionTables.tests
         Sizes.tests
         Topics.tests
+        LimitsByPrefix.tests
+        LargeHolders.tests
         Nodes.tests
         NodeWatches.tests
         Calendars.tests

@@ -116,6 +116,7 @@ type internal Bent<'State, 'Command, 'Event, 'Reply>(inner: IDecider<'State, 'Co
         member _.Evolve(state, events, context) = inner.Evolve(state, events, context)
         member _.SizeOf state = inner.SizeOf state
         member _.PrecedenceOf(state, command) = inner.PrecedenceOf(state, command)
+        member _.PartsOf(state, command) = inner.PartsOf(state, command)
         member this.OldestEntry state = this.OldestEntry state
         member this.ObjectsSinceMs state = this.ObjectsSinceMs state
         member _.UploadsOf(events, before, after) = inner.UploadsOf(events, before, after)

@@ -54,6 +54,7 @@ let private refusals = [
     Refusal.CredentialNotFound, 91
     Refusal.InvalidUpdateVersion "", 95
     Refusal.FormatLevelTooLow "", 35
+    Refusal.PolicyViolation "", 44
 ]
 
 let private batches = [

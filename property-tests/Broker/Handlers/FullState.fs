@@ -178,12 +178,12 @@ let tests =
                 expectNotice notices "A request was rejected"
 
                 let topic =
-                    CreateTopicsRequest.CreatableTopic(Name = "u", NumPartitions = 1000, ReplicationFactor = -1s)
+                    CreateTopicsRequest.CreatableTopic(Name = "u", NumPartitions = 5000, ReplicationFactor = -1s)
 
                 let! created =
                     desk.Ask<_, CreateTopicsResponse>(CreateTopicsRequest(Topics = [| topic |]), 7)
 
-                Expect.equal created.Topics[0].ErrorCode ErrorCode.PolicyViolation "a new topic"
+                Expect.equal created.Topics[0].ErrorCode ErrorCode.PolicyViolation "a topic that exceeds the reserve"
                 Expect.stringContains created.Topics[0].ErrorMessage "--memory-limit" "the remedy"
                 let! running = commit desk "g1" 1
                 let! produced = desk.Produce("t", [ 0, idempotent 0 ])
@@ -194,6 +194,64 @@ let tests =
 
                 let! again = commit desk "g100" 0
                 Expect.equal again ErrorCode.None "a new group"
+            })
+
+        smallTest "each loop leaves a part of the reserve for other names and kinds" (fun desk _ ->
+            task {
+                let budget = desk.Broker.Cluster.StateBudget
+                let! _ = desk.Create("t", 1, [])
+
+                let create (name: string) =
+                    task {
+                        let topic =
+                            CreateTopicsRequest.CreatableTopic(
+                                Name = name,
+                                NumPartitions = 100,
+                                ReplicationFactor = -1s
+                            )
+
+                        let! created =
+                            desk.Ask<_, CreateTopicsResponse>(CreateTopicsRequest(Topics = [| topic |]), 7)
+
+                        return created.Topics[0].ErrorCode
+                    }
+
+                // Takes a census after each topic, so that only the limits reject a topic.
+                let fill (prefix: string) =
+                    task {
+                        let mutable number = 0
+                        let mutable isAccepted = true
+
+                        while isAccepted do
+                            number <- number + 1
+                            let! error = create $"{prefix}{number}"
+                            isAccepted <- error = ErrorCode.None
+                            let lasting = budget.Size.LastingBytes
+
+                            budget.SetCensus(
+                                StateHolders.census
+                                    budget.LargeHolderBytes
+                                    desk.Broker.Cluster.Catalog
+                                    []
+                                    Schemas.Registry.initial,
+                                lasting
+                            )
+
+                        return float budget.Size.LastingBytes / float capacity
+                    }
+
+                let expectNear (share: float) (found: float) (what: string) =
+                    Expect.isTrue (abs (found - share) < 0.015) $"{what}: {found}"
+
+                let! first = fill "ads.job-"
+                expectNear (5.0 / 8.0) first "the usual limit"
+                let! second = fill "bi.job-"
+                expectNear (23.0 / 32.0) second "a second loop gets half of the reserve"
+                let! group = commit desk "ads.job-1" 0
+                let! produced = desk.Produce("t", [ 0, idempotent 0 ])
+                Expect.equal (group, produced.Head.ErrorCode) (ErrorCode.None, ErrorCode.None) "other kinds"
+                let! third = fill "crm.job-"
+                expectNear (49.0 / 64.0) third "a third gets half of the rest"
             })
 
         smallTest "an operator can change settings when clients have taken all that they may" (fun desk _ ->

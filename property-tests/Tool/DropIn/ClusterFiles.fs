@@ -19,7 +19,7 @@ let private example () =
         File.ReadAllText $"{Machine.repository}/docs/guides/topics-from-a-file.md"
 
     String.concat "" [
-        for block in Regex.Matches(page, "(?s)```yaml\n((topics|acls|quotas):.*?)```") -> block.Groups[1].Value
+        for block in Regex.Matches(page, "(?s)```yaml\n((topics|acls|quotas|limits):.*?)```") -> block.Groups[1].Value
     ]
 
 let private orders (partitions: int) (retention: string) =
@@ -42,6 +42,10 @@ let private invalid = [
     "topics:\n- name: a\n   partitions: 3", 3, "invalid YAML"
     "topics:\n- name: a\n  config:\n    retension.ms: 1", 4, "Did you mean 'retention.ms'?"
     "# a\n\ntopics:\n\t- a", 4, "tab"
+    "limits:\n- prefix: ads.", 2, "needs a limit"
+    "limits:\n- {prefix: 'ads.*', partitions: 1}", 2, "without a wildcard"
+    "limits:\n- {prefix: a, retention.ms: soon}", 2, "soon"
+    "limits:\n- {prefix: a, partitions: 1}\n- {prefix: a, partitions: 2}", 3, "already has a limit"
     orders 0 "1", 3, "partitions must be"
     orders 1 "soon", 5, "retention.ms"
     orders 1 "", 5, "must have a single value"
@@ -149,6 +153,34 @@ let private commands = [
 
         use target = RealBroker.Start(scratch.Path, flags, superUser)
         Expect.equal (tool target 0 "export").Output exported "the other cluster"
+
+    testCase "a file can raise a limit for its own topics, and a topic above a limit does not stop a start"
+    <| fun () ->
+        use scratch = new Scratch()
+
+        let file (name: string) (limit: int) (partitions: int) =
+            $"limits: [{{prefix: ord, partitions: {limit}}}]\n" + orders partitions "1d"
+            |> save scratch name
+
+        use broker =
+            RealBroker.Start(scratch.Path, loopback @ [ "--apply"; file "a.yaml" 2 2 ])
+
+        (tool broker 1 $"""apply --execute {file "b.yaml" 2 3}""").Error
+        |> has [ "tansu.max.partitions.ord=2" ]
+
+        (tool broker 0 $"""apply --execute {file "b.yaml" 3 3}""").Output
+        |> has [ "set limit ord: partitions=3"; "Applied 2 changes" ]
+
+        (tool broker 0 "export").Output
+        |> has [ "limits:\n  - prefix: ord\n    partitions: 3\n" ]
+
+        broker.Terminate() |> ignore
+
+        let more =
+            save scratch "c.yaml" "limits: [{prefix: ord, partitions: 9}]\ntopics: [orders2]"
+
+        use again = RealBroker.Start(scratch.Path, loopback @ [ "--apply"; more ])
+        again.Log |> has [ "tansu.max.partitions.ord=3" ]
 
     testCase "apply alters but never deletes, and a restart with the old file undoes nothing"
     <| fun () ->
