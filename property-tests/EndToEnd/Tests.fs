@@ -67,6 +67,8 @@ let tests =
         StuckConsumer.tests
         Monitoring.tests
         MemoryFillers.tests
+        SharedBudgets.tests
+        TeamsGuide.tests
         IdleGroups.tests
         Registries.tests
         GroupHelloWorld.tests
