@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Domain;
 
 namespace Tansu.Engine;
 
@@ -22,6 +23,9 @@ public record CommonOptions
 
     /// <summary>Receives one line about each pass that compacted something. Must not throw.</summary>
     public Action<string>? OnCompacted { get; init; }
+
+    /// <summary>Receives each change in the audit trail that no client's request has made. Must not throw.</summary>
+    public Action<Actor, AuditedChange>? OnAudited { get; init; }
 
     /// <summary>Receives one line about each thing that an operator may want to know. Must not throw.</summary>
     public Action<string>? OnNotice { get; init; }

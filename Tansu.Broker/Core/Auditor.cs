@@ -13,6 +13,12 @@ internal sealed class Auditor(Cluster cluster, TimeSpan recordTimeout, ILogger l
     /// <summary>The author of changes that a broker makes because of its own settings.</summary>
     public Actor Itself => new($"{Audit.BrokerPrefix}{cluster.Self.Id}", cluster.Self.Host);
 
+    /// <summary>Logs one change of the audit trail.</summary>
+    public static void Log(ILogger log, Actor actor, AuditedChange change) => log.Event("audit.change").Information(
+        "Audit: {Principal:l} from {Address:l}: {Action:l} {Subject:l}{Separator:l}{Details:l}",
+        actor.ActingPrincipal, actor.ActingAddress, change.Action, change.Subject,
+        change.Details.Length > 0 ? ": " : "", change.Details);
+
     /// <summary>Submits a command to the catalog.</summary>
     public async Task<CatalogReply> SubmitAsAsync(Actor actor, CatalogCommand command, TimeSpan timeout)
     {
@@ -20,6 +26,13 @@ internal sealed class Auditor(Cluster cluster, TimeSpan recordTimeout, ILogger l
         {
             var audited = (CatalogReply.AuditedReply)await cluster.SubmitAsync(CatalogCommand.NewAudited(actor, command), timeout);
             Log(actor, audited.changes);
+
+            // The fingerprints of startup settings stay out of the log, since some stand for passwords.
+            foreach (var change in (command as CatalogCommand.RecordChanges)?.changes ?? [])
+            {
+                Log(log, actor, new AuditedChange(change.Area, change.Action, change.Subject, ""));
+            }
+
             return audited.reply;
         }
         catch (TimeoutException) when (refusals.MayWrite())
@@ -56,10 +69,7 @@ internal sealed class Auditor(Cluster cluster, TimeSpan recordTimeout, ILogger l
     {
         foreach (var change in changes)
         {
-            log.Event("audit.change").Information(
-                "Audit: {Principal:l} from {Address:l}: {Action:l} {Subject:l}{Separator:l}{Details:l}",
-                actor.ActingPrincipal, actor.ActingAddress, change.Action, change.Subject,
-                change.Details.Length > 0 ? ": " : "", change.Details);
+            Log(log, actor, change);
         }
     }
 }

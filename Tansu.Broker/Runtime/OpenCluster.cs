@@ -100,6 +100,7 @@ internal sealed class OpenCluster(string url, IStore store, BrokerCore core, Tas
                     StoreClock = ofLogs.Clock,
                     Patience = patience,
                     OnCompacted = text => log.Information("{Compacted:l}", text),
+                    OnAudited = (actor, change) => Auditor.Log(log, actor, change),
                     OnNotice = ofStores.OnNotice,
                     OnTrouble = trouble.Tell,
                     OnSnapshot = onSnapshot,

@@ -9,6 +9,7 @@ using Tansu.Engine.Nodes;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Restoring;
 using Tansu.Engine.Rollbacks;
+using Tansu.Engine.Standby;
 using Tansu.Engine.Transactions;
 using Tansu.Log;
 
@@ -224,6 +225,7 @@ internal static class ClusterOpener
 
             // The last entries of a copy may be those of the tool, so its tables get their whole wait again.
             var downSinceMs = isNewCopy ? 0 : backlogs.LastEntryMs;
+            ReportOrigin(opened.Current, isNewCopy, options);
             var registering = RegisterFirstAsync(opened, registry, options, store.Description);
 
             // Share the registration's entry, whose time hides the downtime from later brokers.
@@ -332,6 +334,17 @@ internal static class ClusterOpener
         catch (TimeoutException)
         {
             // The replicas go on reading, and report their trouble.
+        }
+    }
+
+    /// <summary>Reports the restore, fork or promotion that the tool has recorded while no broker ran.</summary>
+    private static void ReportOrigin(Published<CatalogState> catalog, bool isNewCopy, ClusterOptions options)
+    {
+        // A promotion is the log's last entry until the first broker registers.
+        if (catalog.State.Trail.TryFind(AuditArea.Security)?.Value is [.., var last]
+            && (isNewCopy || (last.Change.Action == Promotion.AuditAction && last.ChangedAtMs >= catalog.TimeMs)))
+        {
+            options.OnAudited?.Invoke(last.Actor, last.Change);
         }
     }
 }

@@ -55,11 +55,15 @@ internal static class DataStoreAttachment
         var (id, place) = data.Attached!.Value;
         if (catalog.Current.State.DataStore.IsNone)
         {
-            var command = CatalogCommand.NewAudited(
-                new Actor($"Broker:{self.Id}", self.Host), CatalogCommand.NewAttachDataStore(new DataStore(id, place)));
+            var actor = new Actor($"Broker:{self.Id}", self.Host);
+            var command = CatalogCommand.NewAudited(actor, CatalogCommand.NewAttachDataStore(new DataStore(id, place)));
             try
             {
-                await catalog.SubmitAsync(command, Payload.None, options.StoreTimeout);
+                var reply = await catalog.SubmitAsync(command, Payload.None, options.StoreTimeout);
+                foreach (var change in ((CatalogReply.AuditedReply)reply).changes)
+                {
+                    options.OnAudited?.Invoke(actor, change);
+                }
             }
             catch (TimeoutException late)
             {

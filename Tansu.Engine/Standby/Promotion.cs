@@ -37,6 +37,9 @@ public sealed record PromotionReport(
 /// <param name="actor">The author, for the audit trail.</param>
 public sealed class Promotion(StorePlace place, Actor actor)
 {
+    /// <summary>The action of a promotion in the audit trail.</summary>
+    internal const string AuditAction = "promote standby";
+
     /// <summary>The old store is probably lost, so it gets little time for its first response.</summary>
     private static readonly TimeSpan OldPatience = TimeSpan.FromSeconds(1);
 
@@ -247,7 +250,7 @@ public sealed class Promotion(StorePlace place, Actor actor)
         }
 
         var change = new AuditedChange(
-            AuditArea.Security, "promote standby", note.OtherUrl, $"as of {HistoryRules.momentText(cut.CutMs)}");
+            AuditArea.Security, AuditAction, note.OtherUrl, $"as of {HistoryRules.momentText(cut.CutMs)}");
         var record = Audit.records(nowMs, actor, [change])[0];
         var random = RandomGuid.Next().GetHashCode();
         await own.Catalog.ReplaceAsync(

@@ -84,8 +84,6 @@ public sealed class HoldKeeper
         var change = HistoryRules.describeHold(hasEnded, hold);
         await _catalog.SubmitAsync(
             CatalogCommand.NewRecordChanges(actor, [change], long.MaxValue), _options.StoreTimeout);
-        _options.OnCompacted?.Invoke(
-            $"Audit: {actor.ActingPrincipal} from {actor.ActingAddress}: "
-            + $"{change.Action} {change.Subject}: {change.Details}");
+        _options.OnAudited?.Invoke(actor, change);
     }
 }
