@@ -82,6 +82,13 @@ internal sealed class TableJob
     /// <summary>The usual tables, of 512 KiB each, for which this table's metadata counts.</summary>
     public int Weight { get; private set; }
 
+    /// <summary>Whether the turn in flight, or the last one, began with a backlog.</summary>
+    public bool IsLargeTurn { get; private set; }
+
+    /// <summary>Whether the waiting records need one of the few large places. Judges by the known states.</summary>
+    public bool HasBacklog => MemoryClaim.SmallBytes < Enumerable.Range(0, _topic.PartitionCount)
+        .Sum(index => LakeRules.bytesFrom(LakeRules.nextOffset(Report, index), MemoryClaim.SmallBytes, StateOf(index)));
+
     /// <summary>The table's use of the memory that all tables share.</summary>
     public MemoryClaim Memory { get; init; } = new(null);
 
@@ -133,6 +140,7 @@ internal sealed class TableJob
     {
         Invariant.Require(Turn.IsCompleted, "a table has one turn at a time");
         _mayStayOpen = mayStayOpen;
+        IsLargeTurn = HasBacklog;
         Turn = TakeTurnAsync(config, cancellationToken);
     }
 

@@ -132,13 +132,19 @@ internal sealed class TableKeeper : IAsyncDisposable
         var free = _options.MostTurns - _jobs.Values.Sum(static job => job.Turn.IsCompleted ? 0 : job.Weight);
         var room = (_options.LargeBytes / OpenTableBytes)
             - _jobs.Values.Sum(static job => job.StaysOpen ? job.Weight : 0);
+
+        // Tables with a backlog queue for memory, and must leave a quarter of the turns to the others meanwhile.
+        var freeForLarge = _options.MostTurns - (_options.MostTurns / 4)
+            - _jobs.Values.Sum(static job => job is { Turn.IsCompleted: false, IsLargeTurn: true } ? job.Weight : 0);
         foreach (var (topic, config) in own.OrderBy(table => _jobs[table.Topic.Id].EndedMs))
         {
             _jobs[topic.Id].WatchDelay(topic, config, () => IsOnStandby(topic));
-            if (free > 0 && _jobs[topic.Id] is { Turn.IsCompleted: true } job && job.IsDue(topic, config, IsOnStandby(topic)))
+            if (free > 0 && _jobs[topic.Id] is { Turn.IsCompleted: true } job
+                && job.IsDue(topic, config, IsOnStandby(topic)) && (freeForLarge > 0 || !job.HasBacklog))
             {
                 (free, room) = (free - job.Weight, room - (job.IsOpen ? 0 : job.Weight));
                 job.Start(config, mayStayOpen: room >= 0, stopping);
+                freeForLarge -= job.IsLargeTurn ? job.Weight : 0;
                 _ = WakeAfterAsync(job.Turn);
             }
         }
