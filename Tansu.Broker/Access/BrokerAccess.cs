@@ -7,6 +7,7 @@ using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Domain.Schemas;
 using Tansu.Engine;
 
 namespace Tansu.Broker.Access;
@@ -122,6 +123,16 @@ internal class BrokerAccess(
 
         return allowed;
     }
+
+    /// <summary>Whether the schema registry would show the client this subject.</summary>
+    public bool MayReadSubject(RequestContext context, string subject) =>
+        Authorizer.Allows(context, Operation.Describe, ResourceType.Topic, SubjectName.topicOf(subject));
+
+    /// <summary>Whether the client may read, write or configure a topic.</summary>
+    public bool MayUseTopic(RequestContext context, string topic) =>
+        Authorizer.Allows(context, Operation.Read, ResourceType.Topic, topic)
+        || Authorizer.Allows(context, Operation.Write, ResourceType.Topic, topic)
+        || Authorizer.Allows(context, Operation.AlterConfigs, ResourceType.Topic, topic);
 
     /// <summary>Logs changes that a request has made in shards, and adds them to the audit trail.</summary>
     /// <remarks>

@@ -132,6 +132,10 @@ internal sealed class ClusterAccess(
     public IReadOnlyDictionary<string, string> OwnConfigsOfGroup(string groupId) =>
         Catalog.ownerConfigs(Cluster.Catalog, ConfigOwner.NewOneGroup(groupId));
 
+    /// <summary>The settings of a topic, with the cluster's defaults; null if there is no such topic.</summary>
+    public IReadOnlyDictionary<string, string>? ConfigsOfTopic(string name) =>
+        TopicDirectory.Find(name) is { } topic ? Catalog.configsOf(Cluster.Catalog, topic) : null;
+
     /// <summary>Checks the current request before work that does not pass through a log as its command.</summary>
     public async Task<bool> IsRequestStaleAsync()
     {

@@ -107,10 +107,11 @@ internal class TopicAccess(BrokerAccess common) : CatalogAccess(common)
 
     /// <inheritdoc cref="Cluster.PreviewAsync"/>
     public async Task<T> PreviewAsync<T>(
-        Topic topic, TableConfig config, Func<TableSample, T> show, CancellationToken token)
+        RequestContext context, Topic topic, TableConfig config, Func<TableSample, T> show)
     {
         await TopicDirectory.CatchUpAsync(TimeSpan.Zero, Cluster.ShardsOf(topic));
-        return await Cluster.PreviewAsync(topic, config, show, token);
+        return await Cluster.PreviewAsync(
+            topic, config, subject => MayReadSubject(context, subject), show, context.ClientGone);
     }
 
     /// <summary>A topic's own configurations, and the cluster's defaults for the others.</summary>

@@ -104,6 +104,21 @@ internal static class ConfigAlteration
             return Invalid($"Unknown operations type {unknown.Operation}");
         }
 
+        var values = resource.Configs.Where(static config => config.Operation is Set or Append)
+            .Select(static config => KeyValuePair.Create(config.Name, config.Value!));
+        var denial = (ConfigResourceType)resource.Type switch
+        {
+            ConfigResourceType.Topic =>
+                broker.DenyTopicSettings(context, resource.Name, values, broker.ConfigsOfTopic(resource.Name)),
+            ConfigResourceType.Group =>
+                broker.DenyGroupSettings(context, values, broker.OwnConfigsOfGroup(resource.Name)),
+            _ => null,
+        };
+        if (denial is not null)
+        {
+            return new AlteredResult(ErrorCode.TopicAuthorizationFailed, denial);
+        }
+
         return (ConfigResourceType)resource.Type switch
         {
             ConfigResourceType.Topic => new AlteredResult(ErrorCode.None, null),

@@ -55,6 +55,15 @@ internal sealed class CreateTopicsHandler(TopicAccess topicAccess, ClusterAccess
                 var found = !topicAccess.Knows(byId: false, default, wanted.Name) ? refusal : Refusal.NewTopicAlreadyExists(wanted.Name);
                 Refuse(results[index], Errors.Of(found), Errors.Describe(found));
             }
+            else if (DenySettings(context, wanted) is { } denial)
+            {
+                // Applications create their topics at each start, and expect to hear that these exist.
+                var exists = topicAccess.Knows(byId: false, default, wanted.Name);
+                Refuse(
+                    results[index],
+                    exists ? ErrorCode.TopicAlreadyExists : ErrorCode.TopicAuthorizationFailed,
+                    exists ? Errors.Describe(Refusal.NewTopicAlreadyExists(wanted.Name)) : denial);
+            }
             else if (!topicAccess.Knows(byId: false, default, wanted.Name)
                 && !context.TryMutate(PartitionCountOf(wanted), context.Version >= FirstVersionWithQuota))
             {
@@ -93,6 +102,10 @@ internal sealed class CreateTopicsHandler(TopicAccess topicAccess, ClusterAccess
             }
         }
     }
+
+    private string? DenySettings(RequestContext context, CreateTopicsRequest.CreatableTopic wanted) =>
+        topicAccess.DenyTopicSettings(
+            context, wanted.Name, wanted.Configs.Select(static one => KeyValuePair.Create(one.Name, one.Value!)));
 
     /// <summary>Checks the request for one topic without the catalog; null if it is valid.</summary>
     private Refusal? Check(CreateTopicsRequest.CreatableTopic wanted)

@@ -235,6 +235,12 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
             return $"Unauthorized to CREATE on topics {string.Join(',', denied.Select(static topic => topic.Name))}";
         }
 
+        var denials = wanted.Select(topic => topicAccess.DenyTopicSettings(context, topic.Name, topic.Configs));
+        if (denials.OfType<string>().FirstOrDefault() is { } denial)
+        {
+            return $"Creation failed: {denial}";
+        }
+
         NewTopic[] topics =
         [
             .. wanted.TakeWhile(topic => context.TryMutate(topic.PartitionCount, isRefusable: true)).Select(static topic => new NewTopic(

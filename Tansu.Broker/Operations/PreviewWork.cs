@@ -24,13 +24,18 @@ internal static class PreviewWork
                 : OperationRefusal.Of(error, "a preview needs an ACL for Read on the topic");
         }
 
+        if (topics.DenyTopicSettings(context, topic.Name, asked.Configs, topics.AllConfigsOf(topic)) is { } denial)
+        {
+            throw OperationRefusal.Of(ErrorCode.TopicAuthorizationFailed, denial);
+        }
+
         var tried = LakeRules.forPreview(topic, topics.AllConfigsOf(topic), asked.Configs);
         topic = tried.IsOk ? tried.ResultValue : throw OperationRefusal.Of(ErrorCode.InvalidConfig, tried.ErrorValue);
         var config = LakeRules.configOf(topic.Configs);
         try
         {
             var report = await topics.PreviewAsync(
-                topic, config, sample => ReportOf(topic, config, sample, asked.Rows), context.ClientGone);
+                context, topic, config, sample => ReportOf(topic, config, sample, asked.Rows));
             await topics.Messages.HoldResponseAsync(context, [MessageBudget.ItemOf(OperationJson.Write(report))]);
             return report;
         }

@@ -43,7 +43,7 @@ internal sealed record SchemaCheck(
         // Leave the thread that receives for other clients.
         await Task.Yield();
         using var deadline = new CancellationTokenSource(timeout < MaxTime ? timeout : MaxTime, recordAccess.TimeProvider);
-        var validator = new SchemaValidator(recordAccess.Schemas);
+        var validator = new SchemaValidator(recordAccess.Schemas, name => recordAccess.MayReadSubject(context, name));
         var done = 0;
         try
         {

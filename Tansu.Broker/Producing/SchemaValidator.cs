@@ -8,7 +8,9 @@ using Tansu.Schemas.Formats;
 namespace Tansu.Broker.Producing;
 
 /// <summary>Finds the records of one request that break the schema rules of their topics.</summary>
-internal sealed class SchemaValidator(SchemaRegistry registry)
+/// <param name="registry">The schemas.</param>
+/// <param name="mayReadSubject">Whether the producer may read a subject. Reasons quote names from its schema.</param>
+internal sealed class SchemaValidator(SchemaRegistry registry, Func<string, bool> mayReadSubject)
 {
     /// <summary>The most faults of a batch that get a reason of their own.</summary>
     private const int MostReasons = 100;
@@ -160,13 +162,18 @@ internal sealed class SchemaValidator(SchemaRegistry registry)
         {
             var refusal =
                 $"cannot be validated against schema {known.Id} of subject {SubjectText(rule)}. Change the schema, "
-                + $"or configure the topic to validate only ids: {gap}";
-            Unchecked ??= Reason(rule, refusal);
-            return refusal;
+                + "or configure the topic to validate only ids: ";
+            Unchecked ??= Reason(rule, refusal + gap);
+            return refusal + Disclose(known, gap);
         }
 
-        return problem is null ? null : $"does not match schema {known.Id}: {problem}";
+        return problem is null ? null : $"does not match schema {known.Id}: {Disclose(known, problem)}";
     }
+
+    private string Disclose(RegisteredSchema known, string detail) =>
+        _state!.Schemas[known.SchemaGuid].Subjects.Any(mayReadSubject)
+            ? detail
+            : "the details need an ACL for Describe on a topic with this schema";
 
     private async ValueTask<Found> FindAsync(SchemaRule rule, int id, Guid? guid)
     {

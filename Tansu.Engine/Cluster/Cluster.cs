@@ -431,9 +431,13 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>Shows the table that a topic's oldest records would give. Only the result outlasts the work.</summary>
     public ValueTask<T> PreviewAsync<T>(
-        Topic topic, TableConfig config, Func<Tansu.Lake.Writing.TableSample, T> show, CancellationToken token) =>
-        Work.RunAsync(
-            async () => show(await TablePreview.ReadAsync(Catalog, _shards, Schemas, topic, config, token)), token);
+        Topic topic,
+        TableConfig config,
+        Func<string, bool> mayReadSubject,
+        Func<Tansu.Lake.Writing.TableSample, T> show,
+        CancellationToken token) => Work.RunAsync(
+        async () => show(await TablePreview.ReadAsync(Catalog, _shards, Schemas, topic, config, mayReadSubject, token)),
+        token);
 
     /// <summary>Looks at the table of a topic, without a request.</summary>
     public TableHealth TableOf(Topic topic, long nowMs) => TableHealth.Of(_catalog, _shards, Nodes, topic, nowMs);

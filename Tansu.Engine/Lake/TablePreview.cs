@@ -17,6 +17,7 @@ internal static class TablePreview
         SchemaRegistry registry,
         Topic topic,
         TableConfig config,
+        Func<string, bool> mayReadSubject,
         CancellationToken token)
     {
         var memoryBytes = (int)Math.Min(registry.Work.StepBytes, MostBytes);
@@ -25,6 +26,7 @@ internal static class TablePreview
             .Select(index => PartitionModule.lastStableOffset(shards.PartitionOf(topic, index)))];
         var schemas = await ValueSchemas.ReadAsync(
             registry, topic, LakeRules.originsOf(catalog, topic.Id), config, catalog.Level);
+        schemas?.MayReadSubject = mayReadSubject;
         var sample = new TableSample(
             TableJob.SettingsOf(topic, config), schemas is null ? null : await schemas.DescribeAsync());
         var records = new CommittedRecords(

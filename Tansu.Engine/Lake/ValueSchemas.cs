@@ -31,6 +31,9 @@ internal sealed class ValueSchemas
         _versions = Registry.versions(subject, true, state);
     }
 
+    /// <summary>Limits a preview to the schemas that its user may read. A table may use all.</summary>
+    public Func<string, bool> MayReadSubject { get; set; } = static _ => true;
+
     /// <summary>Whether values have schemas. Otherwise only keys do.</summary>
     private bool HasValues { get; init; }
 
@@ -166,7 +169,14 @@ internal sealed class ValueSchemas
         try
         {
             // A topic with several types of records has them under other subjects.
-            var (user, _) = SchemaSearch.uses(id, guid, isKey ? KeySubject! : _subject, _state).FirstOrDefault();
+            var uses = SchemaSearch.uses(id, guid, isKey ? KeySubject! : _subject, _state);
+            var (user, _) = uses.FirstOrDefault();
+            if (user is not null && !uses.Any(use => MayReadSubject(use.Item1)))
+            {
+                return _known[(id, guid, isKey)] =
+                    (null, $"A preview needs an ACL for Describe on a topic with schema {(object?)guid ?? id}.");
+            }
+
             var found = user is null
                 ? null
                 : await _registry.Work.RunAsync(
