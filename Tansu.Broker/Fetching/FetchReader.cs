@@ -36,6 +36,11 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
     /// <summary>The length of a chunk that exceeded the granted memory, such as one in an index page; or 0.</summary>
     private long _oversizedBytes;
 
+    /// <summary>The bytes that are charged to the quota until the response's size is known.</summary>
+    private int? _reservedBytes;
+
+    private int _quotaBytes = int.MaxValue;
+
     /// <summary>
     /// Whether the store did not tell in time what other brokers appended. An offset beyond the known end may then be
     /// valid.
@@ -49,7 +54,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
 
     /// <summary>The most bytes of records in the response.</summary>
     private int MaxBytes => Math.Min(
-        Math.Min(request.MaxBytes, broker.FetchPace.MaxBytes),
+        Math.Min(Math.Min(request.MaxBytes, _quotaBytes), broker.FetchPace.MaxBytes),
         Math.Min(broker.Settings.FetchMaxBytes, context.Quotas?.Fetched?.MostAtOnce ?? int.MaxValue));
 
     /// <summary>
@@ -182,6 +187,49 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
         return listened;
     }
 
+    /// <summary>Charges the client's quota before the read. False if the response must have no records.</summary>
+    public bool TryReserveQuota()
+    {
+        if (context.Quotas?.Fetched is not { } quota)
+        {
+            return true;
+        }
+
+        var wantedBytes = EstimateBytes();
+        _reservedBytes = wantedBytes > 0 ? quota.Reserve(wantedBytes) : null;
+        _quotaBytes = context.DefersFetches ? _reservedBytes ?? 0 : int.MaxValue;
+        return _quotaBytes > 0;
+    }
+
+    /// <summary>Corrects the charge, unless that is done already, and throttles a client above its quota.</summary>
+    public void SettleQuota(long responseBytes)
+    {
+        if (_reservedBytes is { } reservedBytes)
+        {
+            _reservedBytes = null;
+            context.Connection.HoldBack(context.Quotas!.Fetched!.Settle(reservedBytes, responseBytes));
+        }
+    }
+
+    /// <summary>An upper estimate of the response's records, from the index alone; 0 if there are none.</summary>
+    private long EstimateBytes()
+    {
+        long firstBytes = 0;
+        long bytes = 0;
+        foreach (var partition in scope.Partitions)
+        {
+            if (Judge(partition, out var found) == ErrorCode.None && partition.FetchOffset < EndOf(found.State))
+            {
+                firstBytes = firstBytes > 0 ? firstBytes : Math.Max(1, FirstChunkBytes(found.State, partition));
+                bytes += IsInternal(partition)
+                    ? InternalBytes(found.State, partition)
+                    : Readable(found.State, partition, EndOf(found.State));
+            }
+        }
+
+        return Math.Max(firstBytes, Math.Min(bytes, MaxBytes));
+    }
+
     /// <summary>The memory that the fetch needs at least, and the most that it can use.</summary>
     public FetchDemand Demand()
     {
@@ -240,10 +288,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
         var responseBytes = data.Sum(static partition => (long)partition.Records.Length);
         memory.Resize(Math.Max(responseBytes, Lease.OwnBytes));
         context.Connection.ReadAhead.Close(limits.AheadBytes, responseBytes, broker.TimeProvider);
-        if (context.Quotas?.Fetched is { } quota)
-        {
-            context.Use(quota, responseBytes);
-        }
+        SettleQuota(responseBytes);
 
         var answer = new FetchAnswer(scope);
         var counter = broker.CountFetch(context);

@@ -1,6 +1,7 @@
 using Tansu.Broker.Access;
 using Tansu.Broker.Fetching;
 using Tansu.Broker.Leaders;
+using Tansu.Broker.Memory;
 using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec.Messages;
@@ -157,18 +158,28 @@ internal sealed class FetchHandler(
     private async ValueTask<FetchResponse> ReadAsync(RequestContext context, FetchReader reader)
     {
         context.DisposeAfterReply(reader.Lease);
-        while (true)
-        {
-            var memory = await broker.FetchMemory.GrantAsync(
-                reader.Demand(), MemoryPatience, broker.TimeProvider, context.Stopping, context.ClientGone);
-            context.DisposeAfterReply(memory);
-            if (await reader.ReadAsync(memory, context.ClientGone) is { } response)
-            {
-                return response;
-            }
 
-            // Waiting for more while holding a part could deadlock.
-            memory.Dispose();
+        // Above its quota a fetch gets no memory, and so reads no records. Kafka's response is empty too.
+        var mayRead = reader.TryReserveQuota();
+        try
+        {
+            while (true)
+            {
+                var memory = !mayRead ? FetchMemory.Grant.Empty : await broker.FetchMemory.GrantAsync(
+                    reader.Demand(), MemoryPatience, broker.TimeProvider, context.Stopping, context.ClientGone);
+                context.DisposeAfterReply(memory);
+                if (await reader.ReadAsync(memory, context.ClientGone) is { } response)
+                {
+                    return response;
+                }
+
+                // Waiting for more while holding a part could deadlock.
+                memory.Dispose();
+            }
+        }
+        finally
+        {
+            reader.SettleQuota(responseBytes: 0);
         }
     }
 

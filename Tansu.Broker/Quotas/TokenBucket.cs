@@ -24,6 +24,13 @@ internal sealed class TokenBucket(int burstSeconds)
         return _tokens >= 0 ? 0 : (long)Math.Min(int.MaxValue, Math.Round(-_tokens / limit * 1000));
     }
 
+    /// <summary>The tokens in the bucket; negative while it owes some.</summary>
+    public double Count(double limit, long nowMs)
+    {
+        Fill(limit, nowMs);
+        return _tokens;
+    }
+
     private void Fill(double limit, long nowMs)
     {
         _tokens = Math.Min(burstSeconds * limit, _tokens + (limit * (nowMs - _filledAtMs) / 1000));

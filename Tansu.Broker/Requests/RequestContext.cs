@@ -78,6 +78,9 @@ internal sealed class RequestContext(
     /// <summary>False for the console, whose errors are routine: it probes for a group's type, for example.</summary>
     public bool CountsErrors { get; init; } = true;
 
+    /// <summary>False for the console, which cannot retry an empty fetch. Its next call is rejected instead.</summary>
+    public bool DefersFetches { get; init; } = true;
+
     /// <summary>The client, as <see cref="Creators"/> counts it.</summary>
     public Creator Creator => new(
         BrokerUsage.Cut(ClientId).ToString(),

@@ -34,6 +34,9 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
     /// <inheritdoc cref="RequestContext.CountsErrors"/>
     public bool CountsErrors { get; init; } = true;
 
+    /// <inheritdoc cref="RequestContext.DefersFetches"/>
+    public bool DefersFetches { get; init; } = true;
+
     public bool TakesOutlines => true;
 
     public bool IsShortOfMemory => ReplyBudget is { HasWaiters: true }
@@ -108,6 +111,7 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
             Sender = connection.Sender,
             Usage = Usage,
             CountsErrors = CountsErrors,
+            DefersFetches = DefersFetches,
 
             // As in Kafka, requests before a login count for no quota. Strangers could otherwise hold others back.
             Quotas = Quotas is null || connection.Login is { IsDone: false } ? null : connection.QuotasOf(Quotas, clientId),

@@ -56,6 +56,7 @@ internal sealed class ShareFetcher(
     private long _recordCount;
     private long _bytes;
     private bool _hasErrors;
+    private bool _isOverQuota;
     private bool _hadLastChance;
 
     /// <summary>
@@ -87,12 +88,11 @@ internal sealed class ShareFetcher(
             await ReadAllAsync(found, lease, cancellationToken);
         }
 
-        if (_recordCount == 0 && !_hasErrors && found.Count > 0 && request.MaxWaitMs > 0)
+        if (_recordCount == 0 && !_hasErrors && !_isOverQuota && found.Count > 0 && request.MaxWaitMs > 0)
         {
             await WaitAsync(partitions, shards, lease, cancellationToken);
         }
 
-        context.Use(context.Quotas?.Fetched, _bytes);
         records.Fetched.Add(_recordCount, _bytes);
     }
 
@@ -122,7 +122,7 @@ internal sealed class ShareFetcher(
                 }
 
                 var left = maxWait - (reads ? time.GetElapsedTime(begun) : waited);
-                if (_recordCount > 0 || _hasErrors || isLast || left <= TimeSpan.Zero)
+                if (_recordCount > 0 || _hasErrors || _isOverQuota || isLast || left <= TimeSpan.Zero)
                 {
                     break;
                 }
@@ -276,6 +276,13 @@ internal sealed class ShareFetcher(
                 return;
             }
 
+            // Lock no records that the quota would not let the member read.
+            if (_isOverQuota || context.Quotas?.Fetched?.Excess > TimeSpan.Zero)
+            {
+                NoteExceededQuota();
+                return;
+            }
+
             var ask = session.Ask(source.Key) with { AskedAt = _askedAt, BegunAt = _begunAt };
             var reader = new ShareReader(
                 session.Shares, ask, source.Shard.Reader, source.Shard.Partition(source.Key), _settings)
@@ -315,9 +322,24 @@ internal sealed class ShareFetcher(
         var maxBytes = (int)Math.Max(0, _maxBytes - _bytes);
         var memory = FetchMemory.Grant.Empty;
         var isSent = false;
+        var quota = context.Quotas?.Fetched;
+        var reservedBytes = 0;
+        var bytesBefore = _bytes;
         try
         {
             var (minBytes, allBytes) = await reader.BytesToHoldAsync(maxBytes, cancellationToken);
+            if (quota is not null)
+            {
+                reservedBytes = quota.Reserve(Math.Max(minBytes, Math.Min(allBytes, maxBytes)));
+                if (reservedBytes == 0)
+                {
+                    NoteExceededQuota();
+                    return false;
+                }
+
+                maxBytes = Math.Min(maxBytes, reservedBytes);
+            }
+
             memory = await records.FetchMemory.GrantAsync(
                 new FetchDemand(minBytes, allBytes, reader.IsLive),
                 _recordCount == 0 ? MemoryPatience : TimeSpan.Zero,
@@ -356,6 +378,11 @@ internal sealed class ShareFetcher(
         }
         finally
         {
+            if (reservedBytes > 0)
+            {
+                context.Connection.HoldBack(quota!.Settle(reservedBytes, _bytes - bytesBefore));
+            }
+
             if (isSent)
             {
                 context.DisposeAfterReply(memory);
@@ -365,6 +392,16 @@ internal sealed class ShareFetcher(
                 memory.Dispose();
             }
         }
+    }
+
+    private void NoteExceededQuota()
+    {
+        if (!_isOverQuota && _recordCount == 0)
+        {
+            context.Connection.HoldBack(context.Quotas!.Fetched!.Settle(0, 0));
+        }
+
+        _isOverQuota = true;
     }
 
     private void Add(ShareFetchResponse.Partition answer, ShareReader reader, RecordBytes read)

@@ -43,6 +43,9 @@ internal sealed class KeyScan(
 
     private long _searchedBytes;
 
+    /// <summary>Whether a quota has throttled the last round, whose fetches may then be empty.</summary>
+    private bool _isThrottled;
+
     /// <summary>Whether a request has failed, as it does without the Read ACL.</summary>
     public bool HasFailed { get; private set; }
 
@@ -113,8 +116,9 @@ internal sealed class KeyScan(
         for (var empty = 0; positions.Count > 0 && bytes < maxBytes && MayFetch && empty < MaxEmptyRounds;)
         {
             var before = bytes;
+            _isThrottled = false;
             bytes += await client.RetryAsync(again => FetchRoundAsync(positions, maxBytes - before, again), token);
-            empty = bytes > before ? 0 : empty + 1;
+            empty = bytes > before || _isThrottled ? 0 : empty + 1;
         }
 
         return bytes;
@@ -149,6 +153,7 @@ internal sealed class KeyScan(
                 using var reply = await connection.AskPooledAsync<FetchRequest, FetchResponse>(
                     request, connection.VersionOf<FetchRequest>(LastVersionWithNames), token);
                 KafkaError.ThrowIf(reply.Message.ErrorCode);
+                _isThrottled |= reply.Message.ThrottleTimeMs > 0;
                 foreach (var data in reply.Message.Responses.SelectMany(static one => one.Partitions))
                 {
                     KafkaError.ThrowIf(data.ErrorCode);
