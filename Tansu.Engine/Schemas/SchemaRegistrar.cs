@@ -60,6 +60,8 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
 {
     private const int MaxProblems = 20;
 
+    private readonly KnownRequests _known = new();
+
     /// <summary>Adds a schema to a subject, unless the subject has it.</summary>
     /// <returns>The version, and a state that has it.</returns>
     /// <exception cref="RegistryException">The schema is incompatible, or the rules refuse it.</exception>
@@ -67,10 +69,16 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
         string subject, SchemaRequest request, Func<AuditedChange[], Task>? auditAsync = null)
     {
         var begun = clock.GetTimestamp();
+        var key = KeyOf("register", subject, request);
         while (true)
         {
             RequireTime(begun);
             var (state, entry, _) = await registry.ReadEndAsync();
+            if (_known.Find(state, key) is { } known)
+            {
+                return (known, state);
+            }
+
             var isImport = Registry.mode(subject, state) == RegistryMode.Import;
             var draft = await DraftAsync(state, subject, request, isImport);
             var versions = Registry.versions(subject, false, state);
@@ -79,6 +87,7 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
             if (request.Id is null
                 && await FindSameAsync(state, subject, versions, request, draft, isLookup: false) is { } same)
             {
+                _known.Add(state, key, same);
                 return (same, state);
             }
 
@@ -113,6 +122,12 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
     /// <summary>Finds the newest version of a subject that has a schema; null if there is none.</summary>
     public async Task<SubjectVersion?> LookUpAsync(RegistryState state, string subject, SchemaRequest request, bool withDeleted)
     {
+        var key = KeyOf(withDeleted ? "look up deleted" : "look up", subject, request);
+        if (_known.Find(state, key) is { } known)
+        {
+            return known;
+        }
+
         var draft = await DraftAsync(state, subject, request with { Version = null }, withDeleted);
         var versions = Registry.versions(subject, withDeleted, state);
         var found = await FindSameAsync(state, subject, versions, request, draft, isLookup: true);
@@ -121,6 +136,7 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
             draft.RequireNoFlaw();
         }
 
+        _known.Add(state, key, found);
         return found;
     }
 
@@ -159,6 +175,15 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
 
         return new Guid(hash.GetHashAndReset().AsSpan(0, 16), bigEndian: true);
     }
+
+    /// <summary>Hashes a request as serializers send it; null for one with further fields.</summary>
+    private static Guid? KeyOf(string action, string subject, SchemaRequest request) => request is
+    {
+        Text: { } text, Metadata: null, RuleSet: null, Id: null, Version: null, SchemaGuid: null,
+        AddedTags: [], RemovedTags: [], InheritsTags: false,
+    }
+        ? Hash(request.Format, text, request.References, action, subject, request.Normalizes ? "normal" : "")
+        : null;
 
     private void RequireTime(long begun)
     {
