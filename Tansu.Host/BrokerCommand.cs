@@ -84,8 +84,8 @@ public static class BrokerCommand
         var began = TimeProvider.System.GetUtcNow() - Stopwatch.GetElapsedTime(startedAt);
         var metrics = new BrokerMetrics(version, began, listeners.All) { MemoryLimitBytes = limitBytes };
         using var health = HealthCheck.TryServe(metrics.ProblemAsync);
-        await using var metricsListener = StartMetrics(options, tls, metrics, disruptions, log);
-        await using var registryPort = StartRegistry(options, tls, metrics, disruptions, log);
+        await using var metricsListener = StartMetrics(options, tls, metrics, disruptions, heapBytes, log);
+        await using var registryPort = StartRegistry(options, tls, metrics, disruptions, heapBytes, log);
 
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
         using var forTools = kafka.IsImage ? LocalListeners.TryServe(bound) : null;
@@ -107,7 +107,12 @@ public static class BrokerCommand
 
     // Another broker on this machine may have the default port. The broker then runs without metrics.
     private static MetricsListener? StartMetrics(
-        BrokerOptions options, ServerTls? tls, BrokerMetrics metrics, Disruptions disruptions, Logger log)
+        BrokerOptions options,
+        ServerTls? tls,
+        BrokerMetrics metrics,
+        Disruptions disruptions,
+        long heapBytes,
+        Logger log)
     {
         if (options.Get(BrokerFlags.MetricsListenerUrl) is not { } address)
         {
@@ -124,7 +129,8 @@ public static class BrokerCommand
                 metrics,
                 log,
                 TimeProvider.System,
-                disruptions);
+                disruptions,
+                HttpSlots.LimitFor(heapBytes));
             var console = options.Get(BrokerFlags.WebConsole) ? $" and the console at {listener.Address.Browsed}/" : "";
             log.Information("Metrics and health on {MetricsListener}{Console:l}", listener.Address.Url, console);
             return listener;
@@ -137,7 +143,12 @@ public static class BrokerCommand
     }
 
     private static HttpPort? StartRegistry(
-        BrokerOptions options, ServerTls? tls, BrokerMetrics metrics, Disruptions disruptions, Logger log)
+        BrokerOptions options,
+        ServerTls? tls,
+        BrokerMetrics metrics,
+        Disruptions disruptions,
+        long heapBytes,
+        Logger log)
     {
         if (options.Get(BrokerFlags.SchemaRegistryListenerUrl) is not { } address)
         {
@@ -148,6 +159,7 @@ public static class BrokerCommand
         var port = new HttpPort(address, "--schema-registry-listener-url", tls, perAddress, log, TimeProvider.System)
         {
             Disruptions = disruptions,
+            MaxConnections = HttpSlots.LimitFor(heapBytes),
         };
         var site = WebWiring.RegistryOf(() => metrics.Broker, options, port.IsLoopback);
         port.Start(_ => site);

@@ -31,7 +31,10 @@ internal static class WebWiring
             cluster, broker.Topics, broker.Bucket?.Description ?? broker.StoreDescription, clock);
         var support = new SupportFacts(cluster, settings, broker.StoreDescription, metrics);
         var local = new LocalReports(
-            broker.Problems, broker.Advice, broker.Usage, cluster.StateBudget, listeners, traffic, support);
+            broker.Problems, broker.Advice, broker.Usage, cluster.StateBudget, listeners, traffic, support)
+        {
+            FailedLogins = broker.Logins.Failures,
+        };
         var load = new LoadMeter(
             cluster,
             settings.Get(BrokerFlags.Rack),
@@ -67,6 +70,7 @@ internal static class WebWiring
             Quotas = broker.Quotas,
             Usage = broker.Usage,
             CountsErrors = false,
+            DefersFetches = false,
         };
         var clusterAccess = AccessWiring.ClusterOf(broker);
         var operations = AccessWiring.OperationsOf(broker, surveyor);
@@ -95,7 +99,12 @@ internal static class WebWiring
         return new RegistrySite(BackendOf, options, isLoopback);
 
         RegistryBackend? BackendOf() => brokerOf() is { } broker
-            ? new(RegistryApiOf(broker), broker.Logins, broker.Settings.Acls, broker.HttpMemory)
+            ? new(
+                RegistryApiOf(broker),
+                broker.Logins,
+                broker.Settings.Acls,
+                broker.HttpMemory,
+                UsageOf(broker, "schema-registry"))
             : null;
     }
 
@@ -107,6 +116,10 @@ internal static class WebWiring
     public static LakeCatalogSite CatalogOf(BrokerCore broker, LakeConnection lake)
     {
         var login = new CatalogLogin(broker.Settings, broker.Logins, broker.ExpiryClock);
-        return new(broker.Cluster, lake, login, broker.Authorizer, broker.HttpMemory, broker.TimeProvider);
+        var usage = UsageOf(broker, "iceberg-catalog");
+        return new(broker.Cluster, lake, login, broker.Authorizer, broker.HttpMemory, usage, broker.TimeProvider);
     }
+
+    private static HttpUsage UsageOf(BrokerCore broker, string clientId) =>
+        new(clientId, broker.Quotas, broker.Usage, broker.TimeProvider);
 }

@@ -2,7 +2,9 @@ using System.Net;
 using System.Text;
 using Serilog;
 using Serilog.Events;
+using Tansu.Broker.Http;
 using Tansu.Broker.Network;
+using Tansu.Broker.Quotas;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -16,6 +18,9 @@ namespace Tansu.Broker.Login;
 /// </summary>
 internal sealed class Authenticator : IDisposable
 {
+    /// <summary>The most guesses at one user's password over HTTP whose delays run at the same time.</summary>
+    public const int MaxGuesses = 64;
+
     /// <summary>
     /// The least time between two renewals of one login, as in Kafka. The first renewal may come at once: kafkajs sends
     /// it if the session is shorter than ten seconds.
@@ -36,6 +41,7 @@ internal sealed class Authenticator : IDisposable
     private readonly TimeProvider _timeProvider;
     private readonly RateLimitedLog _complaints;
     private readonly PasswordChecks _passwordChecks = new(places: Math.Max(1, Environment.ProcessorCount / 2));
+    private readonly FairPlaces _guesses = new(int.MaxValue) { MaxPerUser = MaxGuesses };
     private readonly FailureDelays _failureDelays;
     private readonly TokenKeySource? _tokenKeys;
     private readonly UserLookups _lookups;
@@ -66,10 +72,14 @@ internal sealed class Authenticator : IDisposable
             _complaints,
             timeProvider);
         Users = new UserDirectory(() => cluster.Catalog);
+        Failures = new FailedLogins(timeProvider);
     }
 
     /// <summary>The users.</summary>
     public UserDirectory Users { get; }
+
+    /// <summary>The users whose logins keep failing.</summary>
+    public FailedLogins Failures { get; }
 
     /// <summary>The number of successful logins, repeated ones included.</summary>
     public long SuccessCount => Interlocked.Read(ref _successCount);
@@ -119,7 +129,10 @@ internal sealed class Authenticator : IDisposable
             return new SaslHandshakeResponse { Mechanisms = [.. _settings.Mechanisms] };
         }
 
-        await FailAsync(context.Connection.RemoteAddress, context.Connection.Address, now, $"{Names.Printable(mechanism)} is not one of the enabled mechanisms: {string.Join(", ", _settings.Mechanisms)}", cancellationToken);
+        var problem = $"{Names.Printable(mechanism)} is not one of the enabled mechanisms: "
+            + string.Join(", ", _settings.Mechanisms);
+        var connection = context.Connection;
+        await FailAsync(connection.RemoteAddress, connection.Address, now, problem, user: null, cancellationToken);
         context.EndConnection();
         return new SaslHandshakeResponse { ErrorCode = ErrorCode.UnsupportedSaslMechanism, Mechanisms = [.. _settings.Mechanisms] };
     }
@@ -169,39 +182,85 @@ internal sealed class Authenticator : IDisposable
     /// only failures count.
     /// </summary>
     /// <returns>The client's principal; null if the user or the password is wrong.</returns>
-    public async ValueTask<string?> CheckAsync(IPEndPoint client, string user, string password, CancellationToken cancellationToken) =>
-        (await CheckAsync(client, new PlainExchange(Users, _passwordChecks), $"\0{user}\0{password}", cancellationToken))
-        ?.Principal;
+    /// <exception cref="KafkaFormatException">Too many logins are waiting.</exception>
+    public async ValueTask<string?> CheckAsync(
+        IPEndPoint client, HttpSlot slot, string user, string password, CancellationToken cancellationToken)
+    {
+        // A slow store must not make logins queue for the places of guesses.
+        await _cluster.CatalogNotOlderThanAsync(UserAge);
+
+        // The right password waits too, or its quick response would tell it from the guesses. An admitted request is
+        // only here because its work has begun again.
+        var place = slot.IsAdmitted
+            ? null
+            : await slot.EnterAsync(HttpWait.Login, _guesses, Names.Printable(user), cancellationToken);
+        try
+        {
+            var exchange = new PlainExchange(Users, _passwordChecks);
+            var (step, delay) = await AskOverHttpAsync(client, exchange, $"\0{user}\0{password}", cancellationToken);
+            _ = LeaveAfterAsync(step.IsGuess ? delay : Task.CompletedTask, place);
+            place = null;
+            return (await FinishAsync(slot, step, delay, cancellationToken))?.Principal;
+        }
+        finally
+        {
+            place?.Dispose();
+        }
+
+        // A guess keeps its place for the whole delay, even if its connection is evicted or closed.
+        static async Task LeaveAfterAsync(Task delay, IDisposable? place)
+        {
+            await delay;
+            place?.Dispose();
+        }
+    }
 
     /// <summary>Checks a token that came with a request over HTTP, as OAUTHBEARER does.</summary>
     /// <returns>The client's user; null if the token is wrong, or the broker takes no tokens.</returns>
-    public async ValueTask<HttpUser?> CheckTokenAsync(IPEndPoint client, string token, CancellationToken cancellationToken) =>
-        Create(BearerExchange.Name) is { } exchange
-            ? await CheckAsync(client, exchange, $"n,,\u0001auth=Bearer {token}\u0001\u0001", cancellationToken)
-            : null;
+    public async ValueTask<HttpUser?> CheckTokenAsync(
+        IPEndPoint client, HttpSlot slot, string token, CancellationToken cancellationToken)
+    {
+        if (Create(BearerExchange.Name) is not { } exchange)
+        {
+            return null;
+        }
 
-    private async ValueTask<HttpUser?> CheckAsync(
+        var message = $"n,,\u0001auth=Bearer {token}\u0001\u0001";
+        var (step, delay) = await AskOverHttpAsync(client, exchange, message, cancellationToken);
+        return await FinishAsync(slot, step, delay, cancellationToken);
+    }
+
+    private static async ValueTask<HttpUser?> FinishAsync(
+        HttpSlot slot, LoginStep step, Task delay, CancellationToken cancellationToken)
+    {
+        if (step.User is not null)
+        {
+            return new HttpUser(PrincipalOf(step.User), step.Groups);
+        }
+
+        await slot.DelayAsync(HttpWait.Login, delay, cancellationToken);
+        return null;
+    }
+
+    /// <summary>Returns the outcome of a login, and the delay that has begun if it failed.</summary>
+    private async ValueTask<(LoginStep Step, Task Delay)> AskOverHttpAsync(
         IPEndPoint client, ILoginExchange exchange, string message, CancellationToken cancellationToken)
     {
         var begun = _timeProvider.GetTimestamp();
         var step = await AskAsync(exchange, Encoding.UTF8.GetBytes(message), cancellationToken);
         if (step.User is not null)
         {
-            return new HttpUser(PrincipalOf(step.User), step.Groups);
+            return (step, Task.CompletedTask);
         }
 
-        await FailAsync(client.ToString(), client.Address, begun, $"HTTP, {step.Problem}", cancellationToken);
-        return null;
+        var problem = $"HTTP, {step.Problem}";
+        return (step, FailAsync(client.ToString(), client.Address, begun, problem, step.FailedUser, default));
     }
 
     /// <inheritdoc cref="UserSessions.Add"/>
     public void Watch(ConnectionInfo connection, string user) => _sessions.Add(connection, user);
 
-    public void Dispose()
-    {
-        _sessions.Dispose();
-        _passwordChecks.Dispose();
-    }
+    public void Dispose() => _sessions.Dispose();
 
     private async ValueTask<(LoginStep Step, TimeSpan Lifetime)> AnswerAsync(
         ConnectionInfo connection, ReadOnlyMemory<byte> message, CancellationToken cancellationToken)
@@ -220,7 +279,9 @@ internal sealed class Authenticator : IDisposable
 
         if (step.Problem is not null)
         {
-            await FailAsync(connection.RemoteAddress, connection.Address, begun, $"{exchange.Mechanism}, {step.Problem}", cancellationToken);
+            var problem = $"{exchange.Mechanism}, {step.Problem}";
+            await FailAsync(
+                connection.RemoteAddress, connection.Address, begun, problem, step.FailedUser, cancellationToken);
             var kind = login.IsDone ? "re-authentication" : "authentication";
             return (step.Told is not null ? step : LoginStep.Fail(
                 step.Problem, $"Authentication failed during {kind} due to invalid credentials with SASL mechanism {exchange.Mechanism}"), default);
@@ -269,18 +330,20 @@ internal sealed class Authenticator : IDisposable
         await _lookups.LookAsync();
         return ReferenceEquals(known, _cluster.Catalog.Security.Users)
             ? step
-            : await exchange.AnswerAsync(message, cancellationToken);
+            : (await exchange.AnswerAsync(message, cancellationToken)) with { IsGuess = step.IsGuess };
     }
 
     /// <summary>Counts and logs a failed login, and waits so that a client cannot try many passwords.</summary>
-    private async ValueTask FailAsync(string remoteAddress, IPAddress address, long begun, string problem, CancellationToken cancellationToken)
+    private async Task FailAsync(
+        string remoteAddress, IPAddress address, long begun, string problem, string? user, CancellationToken token)
     {
         Interlocked.Increment(ref _failureCount);
+        Failures.Add(user ?? "", address);
         _complaints.Write(LogEventLevel.Warning, "Authentication failed for {RemoteAddress}: {Problem:l}", remoteAddress, problem.ReplaceLineEndings(" "));
         var left = _failureDelays.Next(address) - _timeProvider.GetElapsedTime(begun);
         if (left > TimeSpan.Zero)
         {
-            await Task.Delay(left, _timeProvider, cancellationToken);
+            await Task.Delay(left, _timeProvider, token);
         }
     }
 

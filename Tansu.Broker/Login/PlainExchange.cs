@@ -40,11 +40,14 @@ internal sealed class PlainExchange(UserDirectory users, PasswordChecks checks) 
 
         var known = users.FindNewest(user);
         var (mechanism, keys) = known ?? (ScramMechanism.Sha256, users.Decoy(user, ScramMechanism.Sha256));
-        if (!await checks.MatchAsync(user, mechanism, keys, password, cancellationToken).ConfigureAwait(false) || known is null)
+        var verdict = await checks.CheckAsync(user, mechanism, keys, password, cancellationToken).ConfigureAwait(false);
+        if (verdict != PasswordVerdict.Right || known is null)
         {
-            return LoginStep.Fail(
+            var failure = LoginStep.Fail(
                 known is null ? "unknown user" : $"wrong password for user {Names.Printable(user)}",
                 "Authentication failed: Invalid username or password");
+            var isGuess = verdict == PasswordVerdict.Wrong;
+            return failure with { FailedUser = known is null ? null : user, IsGuess = isGuess };
         }
 
         return asked.Length > 0 && asked != user

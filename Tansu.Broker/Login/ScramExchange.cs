@@ -86,7 +86,12 @@ internal sealed class ScramExchange(ScramMechanism mechanism, UserDirectory user
         var isRight = CryptographicOperations.FixedTimeEquals(mechanism.Hash(proof), first.Keys.StoredKey);
         if (!isProof || !isRight || !first.IsKnown)
         {
-            return LoginStep.Fail(first.IsKnown ? $"wrong password for user {Names.Printable(first.User)}" : $"unknown user, or no {Mechanism} credentials for the user");
+            return first.IsKnown
+                ? LoginStep.Fail($"wrong password for user {Names.Printable(first.User)}") with
+                {
+                    FailedUser = first.User,
+                }
+                : LoginStep.Fail($"unknown user, or no {Mechanism} credentials for the user");
         }
 
         return first.Asked.Length > 0 && first.Asked != first.User

@@ -61,6 +61,21 @@ internal sealed class QuotaManager(Func<CatalogState> catalog, QuotaSettings set
             : Find(index, principal, clientId);
     }
 
+    /// <summary>
+    /// Finds a user's quota of request time; null without one. A quota of the client id alone does not count, since all
+    /// users of an HTTP site share that id.
+    /// </summary>
+    public QuotaUse? RequestTimeOfUser(string principal, string clientId)
+    {
+        const QuotaKind Kind = QuotaKind.RequestPercentage;
+        var index = Index;
+        var user = principal[(principal.IndexOf(':') + 1)..];
+        return index.HasQuotasOfClients
+            && index.Find(Kind, user, clientId) is { IsSome: true, Value: { IsOfUser: true } share }
+            ? Use(new UseKey(Kind, user, share.IsOfClientId ? clientId : null), share.Limit)
+            : null;
+    }
+
     /// <summary>Counts a new connection of an address.</summary>
     /// <returns>The time after which to close the connection; zero to serve it.</returns>
     public TimeSpan Admit(IPAddress address)

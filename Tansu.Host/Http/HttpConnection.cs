@@ -8,6 +8,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http.Features;
+using Tansu.Broker.Http;
 using Tansu.Broker.Network;
 using Tansu.Host.Network;
 using Tansu.Log;
@@ -20,11 +21,14 @@ namespace Tansu.Host.Http;
 /// checks do.
 /// </remarks>
 #pragma warning disable CA1001, CA2213 // Kestrel may abort late, so the deadline is cancelled and never disposed.
-internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider, Disruptions? disruptions)
+internal sealed class HttpConnection(Socket socket, HttpSlot slot, TimeProvider timeProvider, Disruptions? disruptions)
     : ConnectionContext
 {
     /// <summary>The time for the head of a request, and again for the body and the answer.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
+
+    /// <summary>The time for an evicted client to finish its request, after its response has been sent.</summary>
+    public static readonly TimeSpan EvictionTime = TimeSpan.FromMilliseconds(50);
 
     // Read and drop the bytes after the last request, up to this limit. Closing a socket with unread bytes would
     // discard the response.
@@ -39,6 +43,9 @@ internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider, D
 
     /// <summary>The client's address.</summary>
     public IPEndPoint Client { get; } = ClientOf(socket);
+
+    /// <summary>The connection's share of the port.</summary>
+    public HttpSlot Slot => slot;
 
     /// <summary>The clock of the deadlines.</summary>
     public TimeProvider TimeProvider => timeProvider;
@@ -77,6 +84,7 @@ internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider, D
         using var late = ConnectionClosed.Register(Shut);
         try
         {
+            slot.Begin(HttpWait.Client);
             socket.NoDelay = true;
             await using var plain = new NetworkStream(socket, ownsSocket: false);
             await using var encrypted = tls is null ? null : new SslStream(plain, leaveInnerStreamOpen: true);
@@ -85,13 +93,14 @@ internal sealed class HttpConnection(Socket socket, TimeProvider timeProvider, D
                 CloseAfter(HandshakeTime);
                 await HandshakeAsync(encrypted, tls!);
                 CloseAfter(Patience);
+                slot.Begin(HttpWait.Client);
             }
 
             var pipes = new Pipes(encrypted ?? (Stream)plain);
             Transport = pipes;
             await ForgiveMissingHostAsync(pipes.Input);
             await server.ServeAsync(this, _served.Task);
-            CloseAfter(ClosingTime);
+            CloseAfter(slot.IsEvicted ? EvictionTime : ClosingTime);
             await pipes.Input.CompleteAsync();
             await pipes.Output.CompleteAsync();
             await (encrypted?.ShutdownAsync() ?? Task.CompletedTask).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

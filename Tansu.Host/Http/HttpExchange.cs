@@ -1,4 +1,5 @@
 using Tansu.Adapters.Memory;
+using Tansu.Broker.Http;
 using Tansu.Broker.Memory;
 using Tansu.Broker.Requests;
 using Tansu.Engine.Work;
@@ -11,7 +12,7 @@ namespace Tansu.Host.Http;
 /// <param name="connection">The request's connection.</param>
 internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection) : IDisposable
 {
-    /// <summary>The largest body or answer that needs no budget. The number of connections bounds these.</summary>
+    /// <summary>The largest body or answer that needs no budget. The number of requests bounds these.</summary>
     public const int FreeBytes = 64 * 1024;
 
     /// <summary>The least speed of a client whose memory others wait for, after <see cref="Grace"/>.</summary>
@@ -23,7 +24,6 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
 
     private HeldMemory? _bodyMemory;
     private HeldMemory? _answerMemory;
-    private Action? _onEnd;
 
     /// <summary>Reads a body; null if it has more than the limit.</summary>
     /// <param name="body">The body.</param>
@@ -40,6 +40,7 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
         // A further byte shows that a body in chunks is too long. A client gets no budget before it has sent a part.
         var mostBytes = (int)(length ?? (maxBytes + 1));
         var bytes = new byte[Math.Min(mostBytes, FreeBytes + 1)];
+        connection.Slot.Begin(HttpWait.Client);
         var count = await body.ReadAtLeastAsync(bytes, bytes.Length, false, connection.ConnectionClosed);
         if (count == bytes.Length && count < mostBytes)
         {
@@ -50,6 +51,7 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
             count += await body.ReadAtLeastAsync(rest, rest.Length, false, connection.ConnectionClosed);
         }
 
+        connection.Slot.Begin(HttpWait.None);
         return count > maxBytes ? null : count == bytes.Length ? bytes : bytes[..count];
     }
 
@@ -60,7 +62,6 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
         async ValueTask<HttpAnswer> MakeAsync()
         {
             var answer = await site.AnswerAsync(request, closed);
-            _onEnd = answer.OnEnd;
             if (memory is not null && answer.Body.Length is > FreeBytes and var bytes)
             {
                 // The workspace covers the answer while it waits. The smallest answer goes first.
@@ -93,7 +94,7 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
     {
         _bodyMemory?.Dispose();
         _answerMemory?.Dispose();
-        _onEnd?.Invoke();
+        connection.Slot.EndRequest();
     }
 
     private async Task<HeldMemory> WaitForBodyAsync(ByteBudget budget, int bytes)

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Serilog;
 using Serilog.Events;
+using Tansu.Broker.Http;
 using Tansu.Broker.Network;
 using Tansu.CommandLine;
 using Tansu.Host.Network;
@@ -11,15 +12,12 @@ using Tansu.Web.Http;
 namespace Tansu.Host.Http;
 
 /// <summary>
-/// Accepts connections for HTTP and hands them to Kestrel. The port cannot hinder the broker: it has a few workers with
-/// one connection each, and each step of a connection has a deadline.
+/// Accepts connections for HTTP and hands them to Kestrel. The port cannot hinder the broker: it has a limited number
+/// of connections, and each step of a connection has a deadline.
 /// </summary>
-/// <remarks>The first connection starts Kestrel and the other workers, so the Kafka port never waits.</remarks>
+/// <remarks>The first connection starts Kestrel, so the Kafka port never waits.</remarks>
 internal sealed class HttpPort : IAsyncDisposable
 {
-    /// <summary>The number of connections served at once. Others wait in the operating system's backlog.</summary>
-    public const int MaxConnections = 64;
-
     private const int Backlog = 512;
 
     // Accepting fails mostly for lack of file descriptors. Wait before the next try, which would otherwise keep a core
@@ -33,8 +31,7 @@ internal sealed class HttpPort : IAsyncDisposable
     private readonly TimeProvider _timeProvider;
     private readonly CancellationTokenSource _stopping = new();
     private Lazy<Task<HttpServer>>? _server;
-    private Task _firstWorker = Task.CompletedTask;
-    private Task _otherWorkers = Task.CompletedTask;
+    private Task _accepting = Task.CompletedTask;
 
     /// <summary>Claims the address. Clients wait until <see cref="Start"/>.</summary>
     /// <param name="address">The address. Port 0 takes any free port.</param>
@@ -61,6 +58,9 @@ internal sealed class HttpPort : IAsyncDisposable
     /// <summary>The record by which stale requests are recognized; null to drop none.</summary>
     public Disruptions? Disruptions { get; init; }
 
+    /// <summary>The most open connections. Others wait in the operating system's backlog.</summary>
+    public int MaxConnections { get; init; } = HttpSlots.MinLimit;
+
     /// <summary>Whether only this machine can reach the port.</summary>
     public bool IsLoopback => IPAddress.IsLoopback(((IPEndPoint)_socket.LocalEndPoint!).Address);
 
@@ -68,12 +68,8 @@ internal sealed class HttpPort : IAsyncDisposable
     /// <param name="siteOf">Finds the site that answers a path.</param>
     public void Start(Func<string, IHttpSite> siteOf)
     {
-        _server = new(() =>
-        {
-            _otherWorkers = Task.WhenAll(Enumerable.Range(1, MaxConnections - 1).Select(_ => WorkAsync()));
-            return HttpServer.StartAsync(siteOf, Complain);
-        });
-        _firstWorker = WorkAsync();
+        _server = new(() => HttpServer.StartAsync(siteOf, Complain));
+        _accepting = AcceptAllAsync();
     }
 
     /// <summary>Stops serving at once.</summary>
@@ -81,8 +77,7 @@ internal sealed class HttpPort : IAsyncDisposable
     {
         await _stopping.CancelAsync();
         _socket.Dispose();
-        await _firstWorker;
-        await _otherWorkers;
+        await _accepting;
         if (_server is { IsValueCreated: true, Value.IsCompletedSuccessfully: true })
         {
             await (await _server.Value).DisposeAsync();
@@ -91,15 +86,16 @@ internal sealed class HttpPort : IAsyncDisposable
         _stopping.Dispose();
     }
 
-    private async Task WorkAsync()
+    /// <summary>Accepts connections until the port stops, and then waits for their end.</summary>
+    private async Task AcceptAllAsync()
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        await using var slots = new HttpSlots(MaxConnections, _timeProvider, WarnOfEviction);
         while (!_stopping.IsCancellationRequested)
         {
             try
             {
-                using var client = await _socket.AcceptAsync(_stopping.Token);
-                await ServeAsync(client);
+                await AcceptAsync(slots);
             }
             catch (Exception error) when (_stopping.IsCancellationRequested || error is ObjectDisposedException)
             {
@@ -116,22 +112,39 @@ internal sealed class HttpPort : IAsyncDisposable
         }
     }
 
-    private async Task ServeAsync(Socket socket)
+    private async Task AcceptAsync(HttpSlots slots)
     {
-        var client = HttpConnection.ClientOf(socket);
-        if (!_addresses.TryAdd(client.Address))
+        var socket = await _socket.AcceptAsync(_stopping.Token);
+        try
         {
+            var client = HttpConnection.ClientOf(socket);
+            if (_addresses.TryAdd(client.Address))
+            {
+                _ = ServeAsync(socket, client.Address, slots, await slots.TakeAsync(client.Address, _stopping.Token));
+                socket = null;
+                return;
+            }
+
             const string Why =
                 "Rejecting the connection from {RemoteAddress} to {Listener}: too many open connections from this "
                 + "address";
             _complaints.Write(LogEventLevel.Warning, Why, client.ToString(), Address.Url);
-            return;
         }
+        finally
+        {
+            socket?.Dispose();
+        }
+    }
 
+    private async Task ServeAsync(Socket socket, IPAddress address, HttpSlots slots, HttpSlot slot)
+    {
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         try
         {
             var server = await _server!.Value;
-            await new HttpConnection(socket, _timeProvider, Disruptions).RunAsync(server, _tls, _stopping.Token);
+            var connection = new HttpConnection(socket, slot, _timeProvider, Disruptions);
+            slots.CloseWith(slot, connection.Abort);
+            await connection.RunAsync(server, _tls, _stopping.Token);
         }
         catch (TlsRefusedException refused)
         {
@@ -150,9 +163,17 @@ internal sealed class HttpPort : IAsyncDisposable
         }
         finally
         {
-            _addresses.Remove(client.Address);
+            _addresses.Remove(address);
+            socket.Dispose();
+            slots.Release(slot);
         }
     }
+
+    private void WarnOfEviction(string holder, int count) => _complaints.WarnAbout(
+        "a full HTTP port",
+        "{Listener} is full, so waiting connections are closed to let other clients in: {Holder:l}",
+        Address.Url,
+        $"{holder} holds {count}");
 
     private void Complain(Exception error) => _complaints.WriteError(error, "A request to {Listener} failed", Address.Url);
 }

@@ -8,6 +8,7 @@ using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
+using Tansu.Broker.Http;
 using Tansu.Web.Http;
 using BadHttpRequestException = Microsoft.AspNetCore.Http.BadHttpRequestException;
 
@@ -21,6 +22,9 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
 
     /// <summary>The most bytes in the headers of a request, which may have a large token.</summary>
     public const int MaxHeaderBytes = 32 * 1024;
+
+    /// <summary>A connection stays open after a response only if the port has at most this many.</summary>
+    public const int MaxKeptConnections = 32;
 
     /// <summary>The time for which a connection stays open between requests: more than a scrape interval.</summary>
     public static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(75);
@@ -93,32 +97,47 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
         var connection = context.GetRequiredFeature<HttpConnection>();
         var sent = context.GetRequiredFeature<IHttpRequestFeature>();
         using var ticket = connection.Tickets?.Next().Enter();
+        HttpRequest? request = null;
+        HttpAnswer? answer = null;
+        var isKept = false;
+        connection.Slot.Begin(HttpWait.None);
         try
         {
             var site = _siteOf(sent.RawTarget.Split('?', 2)[0]);
             using var exchange = new HttpExchange(site.Memory, connection);
             string[] headers = [.. sent.Headers.SelectMany(static header => header.Value.Select(value => $"{header.Key}: {value}"))];
             var length = sent.Headers.ContentLength ?? (sent.Headers.TransferEncoding.Count > 0 ? null : 0);
-            var request = new HttpRequest(sent.Method, sent.RawTarget, sent.Protocol, headers, connection.Client)
+            request = new HttpRequest(sent.Method, sent.RawTarget, sent.Protocol, headers, connection.Client)
             {
                 CertificatePrincipal = connection.Principal,
+                Slot = connection.Slot,
                 BodyReader = maxBytes => exchange.ReadAsync(sent.Body, length, maxBytes),
             };
             connection.CloseAfter(site.Timeout + HttpConnection.Patience);
-            var answer = await AskAsync(exchange, site, request);
-            if (connection.Tickets is { IsStale: true })
+            answer = await AskAsync(exchange, site, request);
+
+            // Idle connections are never evicted, since a client may be about to reuse one. So they must be few.
+            isKept = connection.Tickets is not { IsStale: true } && !connection.Slot.IsEvicted
+                && Volatile.Read(ref _connectionCount) <= MaxKeptConnections;
+            if (!isKept)
             {
                 context.GetRequiredFeature<IHttpResponseFeature>().Headers.Connection = "close";
             }
 
+            connection.Slot.Begin(HttpWait.Client);
             using var watch = exchange.WatchSending(answer);
             await SendAsync(context, answer, withBody: request.Method != "HEAD", connection.ConnectionClosed);
-            connection.CloseAfter(IdleTimeout);
+            connection.CloseAfter(connection.Slot.IsEvicted ? HttpConnection.EvictionTime : IdleTimeout);
         }
         catch (Exception error) when (HttpConnection.IsEnd(error) && error is not BadHttpRequestException)
         {
             // Kestrel itself answers a malformed body.
             context.GetRequiredFeature<IHttpRequestLifetimeFeature>().Abort();
+        }
+        finally
+        {
+            connection.Slot.Begin(isKept ? HttpWait.None : HttpWait.Client);
+            request?.OnEnd?.Invoke(answer);
         }
     }
 
@@ -135,7 +154,8 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
         }
     }
 
-    private async Task SendAsync(IFeatureCollection context, HttpAnswer answer, bool withBody, CancellationToken cancellationToken)
+    private static async Task SendAsync(
+        IFeatureCollection context, HttpAnswer answer, bool withBody, CancellationToken cancellationToken)
     {
         var response = context.GetRequiredFeature<IHttpResponseFeature>();
         response.StatusCode = int.Parse(answer.Status.AsSpan(0, 3), CultureInfo.InvariantCulture);
@@ -149,11 +169,6 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
         response.Headers.ContentType = answer.ContentType;
         response.Headers.ContentLength = answer.Body.Length;
         response.Headers.CacheControl = "no-store";
-        if (Volatile.Read(ref _connectionCount) > HttpPort.MaxConnections / 2)
-        {
-            // Idle connections must not hold the workers that health checks need.
-            response.Headers.Connection = "close";
-        }
 
         // Send a long body in pieces, since Kestrel copies each piece.
         var body = context.GetRequiredFeature<IHttpResponseBodyFeature>();

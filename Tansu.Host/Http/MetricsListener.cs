@@ -1,5 +1,7 @@
 using Serilog;
 using Tansu.Broker.Memory;
+using Tansu.Broker.Quotas;
+using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Host.Network;
 using Tansu.Log;
@@ -19,6 +21,7 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
     private readonly HttpPort _port;
     private readonly BrokerMetrics _metrics;
     private readonly HttpLogin _login;
+    private readonly FairPlaces _scrapes = new(16, spare: 16);
     private volatile IHttpSite[] _sites = [];
 
     /// <summary>Binds the address and starts to serve.</summary>
@@ -30,6 +33,7 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
     /// <param name="log">The broker's log.</param>
     /// <param name="timeProvider">The clock.</param>
     /// <param name="disruptions">The record by which stale requests are recognized.</param>
+    /// <param name="maxConnections">The most open connections.</param>
     /// <exception cref="ListenException">
     /// The address is in use, belongs to another machine, or is not allowed.
     /// </exception>
@@ -41,13 +45,15 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
         BrokerMetrics metrics,
         ILogger log,
         TimeProvider timeProvider,
-        Disruptions? disruptions = null)
+        Disruptions? disruptions = null,
+        int maxConnections = HttpSlots.MinLimit)
     {
         _metrics = metrics;
         _login = new HttpLogin(auth, metrics);
         _port = new HttpPort(address, "--metrics-listener-url", tls, maxPerAddress, log, timeProvider)
         {
             Disruptions = disruptions,
+            MaxConnections = maxConnections,
         };
         _port.Start(path => Array.Find(_sites, site => site.Has(path)) ?? this);
     }
@@ -88,6 +94,15 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
 
         if (request.Path == "/metrics")
         {
+            try
+            {
+                await request.EnterAsync(_scrapes, cancellationToken);
+            }
+            catch (KafkaFormatException busy)
+            {
+                return Refuse(isBusy: true, busy.Message);
+            }
+
             await _metrics.RefreshAsync();
             return new HttpAnswer("200 OK", _metrics.Write()) { ContentType = PrometheusText.ContentType };
         }

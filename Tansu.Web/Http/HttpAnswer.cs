@@ -13,9 +13,6 @@ internal sealed record HttpAnswer(string Status, byte[] Body)
     {
     }
 
-    /// <summary>Is called when the response has been sent, or cannot be.</summary>
-    public Action? OnEnd { get; init; }
-
     /// <summary>The body's media type.</summary>
     public string ContentType { get; init; } = "text/plain; charset=utf-8";
 

@@ -56,6 +56,7 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
             return Read(request) is null ? NoLogin : WrongLogin;
         }
 
+        request.Identify(principal);
         var context = RequestContext.OfHttp(principal, request.Client.Address, user.Groups, broker.TimeProvider);
         return broker.Authorizer.Allows(context, Operation.Describe, ResourceType.Cluster, null)
             ? null
@@ -72,11 +73,12 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
     {
         if (Read(request) is var (user, password))
         {
-            return HttpUser.Of(await logins.CheckAsync(request.Client, user, password, cancellationToken));
+            return HttpUser.Of(
+                await logins.CheckAsync(request.Client, request.Slot, user, password, cancellationToken));
         }
 
         return TokenOf(request) is { } token
-            ? await logins.CheckTokenAsync(request.Client, token, cancellationToken)
+            ? await logins.CheckTokenAsync(request.Client, request.Slot, token, cancellationToken)
             : HttpUser.Of(request.CertificatePrincipal);
     }
 

@@ -1,5 +1,8 @@
 using System.Globalization;
 using System.Net;
+using Tansu.Broker.Http;
+using Tansu.Broker.Network;
+using Tansu.Broker.Quotas;
 
 namespace Tansu.Web.Http;
 
@@ -40,6 +43,15 @@ internal sealed class HttpRequest
     /// <summary>The principal of the client's certificate; null if it has shown none.</summary>
     public string? CertificatePrincipal { get; init; }
 
+    /// <summary>The connection's share of its port.</summary>
+    public HttpSlot Slot { get => field ??= new(Client.Address, TimeProvider.System); init; }
+
+    /// <summary>Receives the response when the request has ended; null if it got none.</summary>
+    public Action<HttpAnswer?>? OnEnd { get; set; }
+
+    /// <summary>The length of the body that was read.</summary>
+    public int BodyBytes { get; private set; }
+
     /// <summary>Reads a body of at most so many bytes; null if it has more.</summary>
     public Func<int, Task<byte[]?>>? BodyReader { private get; init; }
 
@@ -60,9 +72,34 @@ internal sealed class HttpRequest
         {
             var body = BodyReader is null ? [] : await BodyReader(maxBytes);
             (Body, _fits) = (body ?? [], body is not null);
+            BodyBytes = Body.Length;
         }
 
         return _fits.Value;
+    }
+
+    /// <summary>Names the sender, whose requests share places and connections. Call it before taking a place.</summary>
+    public void Identify(string? principal) => Slot.Identify(principal == ConnectionInfo.Anonymous ? null : principal);
+
+    /// <summary>Waits for a place, unless the request has one, and keeps it until the response has been sent.</summary>
+    /// <exception cref="Codec.KafkaFormatException">The port is full, and has evicted the request.</exception>
+    public async Task EnterAsync(FairPlaces places, CancellationToken cancellationToken)
+    {
+        if (!Slot.IsAdmitted)
+        {
+            Slot.Admit(await Slot.EnterAsync(HttpWait.Turn, places, Slot.Holder, cancellationToken));
+        }
+    }
+
+    /// <summary>Takes a place without waiting; false if there is none for the sender.</summary>
+    public bool TryEnter(FairPlaces places)
+    {
+        if (Slot is { IsAdmitted: false, IsEvicted: false } && places.TryEnter(Slot.Holder) is { } place)
+        {
+            Slot.Admit(place);
+        }
+
+        return Slot.IsAdmitted;
     }
 
     /// <summary>Frees the body, which must not stay while a client takes its answer.</summary>

@@ -14,7 +14,7 @@ internal interface IHttpSite
     /// <summary>Whether a path belongs to the site.</summary>
     bool Has(string path);
 
-    /// <summary>Answers a request. The caller calls <see cref="HttpAnswer.OnEnd"/>.</summary>
+    /// <summary>Answers a request. The caller calls <see cref="HttpRequest.OnEnd"/>.</summary>
     /// <remarks>Runs in a <c>Workspace</c>, and so may be given up and called again.</remarks>
     Task<HttpAnswer> AnswerAsync(HttpRequest request, CancellationToken cancellationToken);
 

@@ -2,6 +2,7 @@ using System.Net;
 using Tansu.Broker.Login;
 using Tansu.Broker.Memory;
 using Tansu.Broker.Network;
+using Tansu.Broker.Quotas;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.CommandLine;
@@ -11,7 +12,8 @@ using Tansu.Web.Http;
 namespace Tansu.Web.SchemaApi;
 
 /// <summary>The services behind the registry's port, which exist only while the store is open.</summary>
-internal sealed record RegistryBackend(RegistryApi Api, Authenticator Logins, AclSettings Acls, HttpMemory Memory);
+internal sealed record RegistryBackend(
+    RegistryApi Api, Authenticator Logins, AclSettings Acls, HttpMemory Memory, HttpUsage Usage);
 
 /// <summary>Serves the schema registry on an HTTP port: finds the sender of each request, and reads its body.</summary>
 /// <param name="backendOf">Returns the services; null while the broker starts.</param>
@@ -24,6 +26,9 @@ internal sealed class RegistrySite(Func<RegistryBackend?> backendOf, BrokerOptio
 
     private const int Unauthorized = 401;
 
+    /// <summary>The requests that are served at once. Their number bounds the memory of small bodies.</summary>
+    private readonly FairPlaces _places = new(64, spare: 16);
+
     public TimeSpan Timeout => TimeSpan.FromSeconds(60);
 
     public HttpMemory? Memory => backendOf()?.Memory;
@@ -34,7 +39,7 @@ internal sealed class RegistrySite(Func<RegistryBackend?> backendOf, BrokerOptio
     {
         try
         {
-            return Of(await AskAsync(request, cancellationToken));
+            return await AskAsync(request, cancellationToken);
         }
         catch (KafkaFormatException busy)
         {
@@ -42,7 +47,7 @@ internal sealed class RegistrySite(Func<RegistryBackend?> backendOf, BrokerOptio
         }
     }
 
-    public HttpAnswer Refuse(bool isBusy, string message) => Of(RegistryAnswer.Error(isBusy ? 429 : 413, message));
+    public HttpAnswer Refuse(bool isBusy, string message) => Error(isBusy ? 429 : 413, message);
 
     private static HttpAnswer Of(RegistryAnswer answer) => new($"{answer.Status}", answer.Body)
     {
@@ -61,17 +66,19 @@ internal sealed class RegistrySite(Func<RegistryBackend?> backendOf, BrokerOptio
         && request.HostName.Split('.') is [_, .., not ("localhost" or "local" or "internal")]
         && !IPAddress.TryParse(request.HostName, out _);
 
-    private async Task<RegistryAnswer> AskAsync(HttpRequest request, CancellationToken cancellationToken)
+    private static HttpAnswer Error(int code, string message) => Of(RegistryAnswer.Error(code, message));
+
+    private async Task<HttpAnswer> AskAsync(HttpRequest request, CancellationToken cancellationToken)
     {
         if (backendOf() is not { } backend)
         {
-            return RegistryAnswer.Error(503, "The broker is starting. Try again.");
+            return Error(503, "The broker is starting. Try again.");
         }
 
         // A foreign page can make a browser send a POST, with the password that the browser remembers.
         if (!request.IsSameOrigin)
         {
-            return RegistryAnswer.Error(403, "Cross-origin requests are not allowed.");
+            return Error(403, "Cross-origin requests are not allowed.");
         }
 
         // The port lets in no more than the Kafka listeners do. Without SASL there, passwords count for nothing here.
@@ -81,23 +88,32 @@ internal sealed class RegistrySite(Func<RegistryBackend?> backendOf, BrokerOptio
             : HttpUser.Of(request.CertificatePrincipal);
         if (user is null && (acls.HasLogin || options.Tls.ClientAuth == TlsClientAuth.Required))
         {
-            return RegistryAnswer.Error(
+            return Error(
                 Unauthorized, "Unauthorized. Authenticate as on the Kafka listener: with a password (HTTP Basic), token or certificate.");
         }
 
         if (user is null && MayBeRebound(request))
         {
-            return RegistryAnswer.Error(
+            return Error(
                 403, "This request could be a cross-site request. Address the registry as localhost or by IP address, or use tls://.");
         }
 
+        user ??= new HttpUser(ConnectionInfo.Anonymous, UserGroups.None);
+        return await backend.Usage.ServeAsync(
+            request, user.Principal, () => CallAsync(backend.Api, request, user, cancellationToken), cancellationToken);
+    }
+
+    private async Task<HttpAnswer> CallAsync(
+        RegistryApi api, HttpRequest request, HttpUser user, CancellationToken cancellationToken)
+    {
+        await request.EnterAsync(_places, cancellationToken);
         if (!await request.TryReadBodyAsync(MaxBodyBytes))
         {
-            return RegistryAnswer.Error(413, $"The request body exceeds {MaxBodyBytes >> 20} MiB. Split the schema with references.");
+            return Error(413, $"The request body exceeds {MaxBodyBytes >> 20} MiB. Split the schema with references.");
         }
 
-        var sender = new Requester(user?.Principal ?? ConnectionInfo.Anonymous, request.Client.Address);
+        var sender = new Requester(user.Principal, request.Client.Address);
         var call = new RegistryCall(request.Method, request.Path, request.Query, request.Body, sender);
-        return await backend.Api.AnswerAsync(call with { Groups = user?.Groups ?? UserGroups.None });
+        return Of(await api.AnswerAsync(call with { Groups = user.Groups }));
     }
 }

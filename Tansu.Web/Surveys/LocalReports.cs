@@ -1,5 +1,6 @@
 using Tansu.Broker.Advice;
 using Tansu.Broker.Core;
+using Tansu.Broker.Login;
 using Tansu.Broker.Network;
 using Tansu.Broker.Usage;
 using Tansu.Client.Operations;
@@ -21,6 +22,9 @@ internal sealed class LocalReports(
     /// <summary>Begins the ids of connections, so that an id never names a connection of another process.</summary>
     private readonly string _process = Guid.NewGuid().ToString("N")[..6];
 
+    /// <summary>The users whose logins keep failing.</summary>
+    public required FailedLogins FailedLogins { get; init; }
+
     /// <summary>Makes the report of this broker, under the given name.</summary>
     public async Task<SurveyReport> AnswerAsync(SurveyQuestion question, string name)
     {
@@ -31,7 +35,7 @@ internal sealed class LocalReports(
             SurveyQuestion.Problems => new()
             {
                 Problems = [.. problems],
-                SlowClients = [.. state.IsLastingLarge ? MemoryFillers() : [], .. advice.Current()],
+                SlowClients = [.. state.IsLastingLarge ? MemoryFillers() : [], .. FailingUsers(), .. advice.Current()],
             },
             SurveyQuestion.Top top => new()
             {
@@ -62,6 +66,16 @@ internal sealed class LocalReports(
             $"of {counts.Key.User} at {counts.Key.Address} may be filling the brokers' memory: "
             + $"it has created about {string.Join(", ", counts)}.",
             "Make it reuse its producers, group ids and topics, or raise --memory-limit on all brokers.");
+
+    private IEnumerable<SlowClientReport> FailingUsers() =>
+        from failures in FailedLogins.Top()
+        select new SlowClientReport(
+            failures.User is "" ? "(unknown)" : $"User:{BrokerUsage.Cut(failures.User)}",
+            "failed logins",
+            $"keeps failing to authenticate: {failures.Count} attempts, the last from {failures.Address}.",
+            failures.User is ""
+                ? "Check its username, token and SASL mechanism. The broker's log has the reason."
+                : "Give the application the user's current password.");
 
     private SurveyReport ListConnections(SurveyQuestion.Connections list, string name)
     {

@@ -80,7 +80,7 @@ internal sealed class CatalogLogin(BrokerSettings settings, Authenticator logins
             return _tokens.FindUser(form.Parameter("subject_token"));
         }
 
-        var principal = await logins.CheckAsync(request.Client, user, password, cancellationToken);
+        var principal = await logins.CheckAsync(request.Client, request.Slot, user, password, cancellationToken);
         return principal == $"User:{user}" ? user : null;
     }
 }

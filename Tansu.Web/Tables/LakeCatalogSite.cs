@@ -1,6 +1,8 @@
 using System.Buffers;
 using Tansu.Adapters.Stores;
 using Tansu.Broker.Memory;
+using Tansu.Broker.Network;
+using Tansu.Broker.Quotas;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Text;
@@ -26,17 +28,16 @@ internal sealed class LakeCatalogSite(
     CatalogLogin login,
     IAuthorizer authorizer,
     HttpMemory memory,
+    HttpUsage usage,
     TimeProvider clock) : IHttpSite
 {
     /// <summary>The path of the catalog's URL.</summary>
     public const string Root = "/iceberg";
 
-    /// <summary>The most requests at a time. Health checks keep the port's other connections.</summary>
-    private const int MaxRequests = 12;
-
     private const string TokensPath = Root + "/v1/oauth/tokens";
 
-    private int _requestCount;
+    /// <summary>The requests that are served at once. Health checks keep the port's other connections.</summary>
+    private readonly FairPlaces _places = new(12, spare: 12);
 
     /// <summary>The routes, from the list that the catalog gives to its clients.</summary>
     public static HttpRoutes Routes { get; } = new(
@@ -59,9 +60,7 @@ internal sealed class LakeCatalogSite(
     {
         try
         {
-            return Interlocked.Increment(ref _requestCount) > MaxRequests
-                ? Error(503, "SlowDownException", "The catalog is busy. Try again.")
-                : await AskAsync(request, cancellationToken);
+            return await AskAsync(request, cancellationToken);
         }
         catch (Exception failure) when (failure is KafkaFormatException or LakeException)
         {
@@ -71,10 +70,6 @@ internal sealed class LakeCatalogSite(
         {
             // The store's own words may name an access key.
             return Error(503, "ServiceUnavailableException", "The lake is temporarily unavailable. Try again.");
-        }
-        finally
-        {
-            Interlocked.Decrement(ref _requestCount);
         }
     }
 
@@ -115,6 +110,13 @@ internal sealed class LakeCatalogSite(
             return Error(401, "NotAuthorizedException", "Authenticate as on the Kafka listener: with a password (HTTP Basic), token or certificate.");
         }
 
+        return await usage.ServeAsync(
+            request, user.Principal, () => CallAsync(request, user, cancellationToken), cancellationToken);
+    }
+
+    private async Task<HttpAnswer> CallAsync(HttpRequest request, HttpUser user, CancellationToken cancellationToken)
+    {
+        await request.EnterAsync(_places, cancellationToken);
         var context = RequestContext.OfHttp(user.Principal, request.Client.Address, user.Groups, clock);
         var catalog = cluster.Catalog;
         var topics =

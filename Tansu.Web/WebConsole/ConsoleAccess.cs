@@ -191,7 +191,7 @@ internal sealed class ConsoleAccess(
         var (user, password) = HttpLogin.Read(request) ?? throw new ConsoleException(Unauthorized, "log in as a cluster user");
         try
         {
-            return await logins.CheckAsync(request.Client, user, password, cancellationToken)
+            return await logins.CheckAsync(request.Client, request.Slot, user, password, cancellationToken)
                 ?? throw new ConsoleException(Unauthorized, "invalid username or password");
         }
         catch (KafkaFormatException busy)

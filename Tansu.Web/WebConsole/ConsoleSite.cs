@@ -1,6 +1,7 @@
 using Tansu.Adapters.Stores;
 using Tansu.Broker.Memory;
 using Tansu.Broker.Network;
+using Tansu.Broker.Quotas;
 using Tansu.Engine.Schemas;
 using Tansu.Schemas;
 using Tansu.Web.Http;
@@ -17,16 +18,12 @@ internal sealed class ConsoleSite(
     int maxBytes,
     TimeProvider clock) : IHttpSite
 {
-    /// <summary>
-    /// The most requests of the API that wait, run or send. Health checks keep the port's other connections.
-    /// </summary>
-    private const int MaxRequests = 12;
-
     private const int MaxBodyBytes = 64 * 1024;
 
+    /// <summary>The API's requests that wait, run or send. Health checks keep the port's other connections.</summary>
+    private readonly FairPlaces _places = new(12, spare: 12);
+
     private readonly ConsoleTurns _turns = new(clock);
-    private int _requestCount;
-    private int _admittingCount;
 
     /// <summary>The routes of the page's files and of the API.</summary>
     public static HttpRoutes Routes { get; } = new(
@@ -65,18 +62,11 @@ internal sealed class ConsoleSite(
 
         try
         {
-            var visitor = await AdmitAsync(request, cancellationToken);
-            try
-            {
-                return Interlocked.Increment(ref _requestCount) > MaxRequests
-                    ? throw new ConsoleException(ConsoleException.TooMany, "the console is busy: try again")
-                    : (await CallAsync(request, visitor, cancellationToken).WaitAsync(Timeout, cancellationToken)) with { OnEnd = Leave };
-            }
-            catch
-            {
-                Leave();
-                throw;
-            }
+            var visitor = await access.AdmitAsync(request, cancellationToken);
+            request.Identify(visitor.User?.Principal);
+            return request.TryEnter(_places)
+                ? await CallAsync(request, visitor, cancellationToken).WaitAsync(Timeout, cancellationToken)
+                : throw new ConsoleException(ConsoleException.TooMany, "the console is busy: try again");
         }
         catch (ConsoleException refusal)
         {
@@ -106,23 +96,6 @@ internal sealed class ConsoleSite(
         JsonAnswer.Failure(isBusy ? ConsoleException.TooMany : ConsoleException.Refused, message);
 
     private static bool IsOfApi(string path) => path.StartsWith("/api/", StringComparison.Ordinal);
-
-    /// <summary>Wrong logins are delayed, and must not hold the workers that health checks need.</summary>
-    private async Task<Visitor> AdmitAsync(HttpRequest request, CancellationToken cancellationToken)
-    {
-        try
-        {
-            return Interlocked.Increment(ref _admittingCount) > MaxRequests
-                ? throw new ConsoleException(ConsoleException.TooMany, "the console is busy: try again")
-                : await access.AdmitAsync(request, cancellationToken);
-        }
-        finally
-        {
-            Interlocked.Decrement(ref _admittingCount);
-        }
-    }
-
-    private void Leave() => Interlocked.Decrement(ref _requestCount);
 
     private async Task<HttpAnswer> CallAsync(HttpRequest request, Visitor visitor, CancellationToken cancellationToken)
     {

@@ -1,4 +1,5 @@
 using Tansu.Broker.Network;
+using Tansu.Broker.Quotas;
 using Tansu.Client;
 
 namespace Tansu.Web.WebConsole;
@@ -7,9 +8,7 @@ namespace Tansu.Web.WebConsole;
 /// Lets the console's calls to the cluster take turns, with rests between them, so that clients keep the processor and
 /// the memory. Safe for any thread.
 /// </summary>
-#pragma warning disable CA1001 // The semaphore has no handle, and calls may outlive the console.
 internal sealed class ConsoleTurns(TimeProvider timeProvider)
-#pragma warning restore CA1001
 {
     /// <summary>A rest is nine times as long as the work before it: the console gets a tenth of a processor.</summary>
     private const int RestFactor = 9;
@@ -21,7 +20,7 @@ internal sealed class ConsoleTurns(TimeProvider timeProvider)
 
     private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(3);
 
-    private readonly SemaphoreSlim _places = new(2);
+    private readonly FairPlaces _places = new(2, spare: 2);
     private readonly Lock _lock = new();
     private readonly long _startedAt = timeProvider.GetTimestamp();
 
@@ -36,11 +35,7 @@ internal sealed class ConsoleTurns(TimeProvider timeProvider)
     /// <exception cref="ConsoleException">The call gets no turn, or fails.</exception>
     public async Task RunAsync(LocalConnection connection, ClusterCall call, CancellationToken cancellationToken)
     {
-        if (!await _places.WaitAsync(LongestWait, cancellationToken))
-        {
-            throw new ConsoleException(ConsoleException.TooMany, "the console is busy or waiting for the store: try again");
-        }
-
+        using var place = await EnterAsync(connection.User.Principal, cancellationToken);
         try
         {
             await Task.Delay(RestBefore(connection.User), timeProvider, cancellationToken);
@@ -59,9 +54,20 @@ internal sealed class ConsoleTurns(TimeProvider timeProvider)
         {
             throw new ConsoleException(failure.Error is null || failure.IsRetriable ? ConsoleException.Unavailable : ConsoleException.Refused, failure.Message);
         }
-        finally
+    }
+
+    private async Task<IDisposable> EnterAsync(string principal, CancellationToken cancellationToken)
+    {
+        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        late.CancelAfter(LongestWait);
+        try
         {
-            _places.Release();
+            return await _places.EnterAsync(principal, late.Token);
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new ConsoleException(
+                ConsoleException.TooMany, "the console is busy or waiting for the store: try again");
         }
     }
 

@@ -21,6 +21,12 @@ internal sealed record LoginStep
     /// <summary>The explanation of a failure for the client; null for a general one.</summary>
     public string? Told { get; private init; }
 
+    /// <summary>The existing user whose password was wrong; null for any other outcome.</summary>
+    public string? FailedUser { get; init; }
+
+    /// <summary>Whether the client has sent a wrong password for the first time.</summary>
+    public bool IsGuess { get; init; }
+
     /// <summary>Asks the client for its next message.</summary>
     public static LoginStep Continue(byte[] answer) => new() { Answer = answer };
 

@@ -1,0 +1,144 @@
+using System.Net;
+using Tansu.Broker.Http;
+
+namespace Tansu.Host.Http;
+
+/// <summary>
+/// Limits the open connections of one HTTP port. When a new client finds the port full, the largest holder loses a
+/// connection that is only waiting. See docs/internals/security.md. Safe for any thread.
+/// </summary>
+/// <param name="limit">The most open connections.</param>
+/// <param name="clock">The clock of the waits.</param>
+/// <param name="onEvicted">Receives the holder and its number of connections.</param>
+internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, int> onEvicted) : IAsyncDisposable
+{
+    /// <summary>The limit of a small broker. Admitted requests and idle connections alone cannot reach it.</summary>
+    public const int MinLimit = 128;
+
+    private const int MaxLimit = 1024;
+
+    /// <summary>The evictions of a check after which no slot has come free. Some clients are slow to leave.</summary>
+    private const int LateEvictions = 4;
+
+    /// <summary>A connection with the largest headers then takes less than a tenth of its share of the heap.</summary>
+    private const long HeapBytesPerConnection = 2 * 1024 * 1024;
+
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan ClientGrace = TimeSpan.FromSeconds(1);
+
+    /// <summary>A port's only user keeps its queue for this long, which is about when clients time out.</summary>
+    private static readonly TimeSpan LoneUserGrace = TimeSpan.FromSeconds(10);
+
+    /// <summary>A port counts as shared for this long after requests of two holders.</summary>
+    private static readonly TimeSpan SharedFor = TimeSpan.FromHours(1);
+
+    /// <summary>Clients that reconnect at once cause at most about 1,000 evictions per second.</summary>
+    private readonly TimeSpan _grace = TimeSpan.FromMilliseconds(Math.Max(250, limit));
+
+    private readonly SemaphoreSlim _free = new(limit);
+    private readonly Lock _lock = new();
+    private readonly Dictionary<HttpSlot, Action?> _slots = [];
+    private string? _lastHolder;
+    private long? _sharedAt;
+
+    /// <summary>The limit for a heap.</summary>
+    public static int LimitFor(long heapBytes) =>
+        (int)Math.Clamp(heapBytes / HeapBytesPerConnection, MinLimit, MaxLimit);
+
+    /// <summary>Waits for a slot, which the caller must <see cref="Release"/>.</summary>
+    public async Task<HttpSlot> TakeAsync(IPAddress address, CancellationToken cancellationToken)
+    {
+        for (var time = TimeSpan.Zero; !await _free.WaitAsync(time, cancellationToken); time = CheckInterval)
+        {
+            var count = time == TimeSpan.Zero ? 1 : LateEvictions;
+            while (count > 0 && TryEvict())
+            {
+                count--;
+            }
+        }
+
+        var slot = new HttpSlot(address, clock) { OnIdentified = NoteHolder };
+        lock (_lock)
+        {
+            _slots.Add(slot, null);
+        }
+
+        return slot;
+    }
+
+    /// <summary>Sets the way to close a slot's connection if its client stalls.</summary>
+    public void CloseWith(HttpSlot slot, Action abort)
+    {
+        lock (_lock)
+        {
+            _slots[slot] = abort;
+        }
+    }
+
+    /// <summary>Frees the slot of a connection that has ended.</summary>
+    public void Release(HttpSlot slot)
+    {
+        lock (_lock)
+        {
+            _slots.Remove(slot);
+        }
+
+        _free.Release();
+    }
+
+    /// <summary>Waits until all connections have ended.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        for (var index = 0; index < limit; index++)
+        {
+            await _free.WaitAsync();
+        }
+
+        _free.Dispose();
+    }
+
+    private void NoteHolder(string holder)
+    {
+        lock (_lock)
+        {
+            _sharedAt = _lastHolder is not null && _lastHolder != holder ? clock.GetTimestamp() : _sharedAt;
+            _lastHolder = holder;
+        }
+    }
+
+    private bool TryEvict()
+    {
+        HttpSlot? chosen;
+        Action? abort;
+        Dictionary<string, int> counts;
+        lock (_lock)
+        {
+            counts = _slots.Keys.CountBy(static slot => slot.Holder).ToDictionary();
+            var isShared = _sharedAt is { } at && clock.GetElapsedTime(at) < SharedFor;
+            var most = counts.Values.DefaultIfEmpty().Max();
+            chosen = _slots.Keys
+                .Where(slot => !slot.IsEvicted && slot.Wait switch
+                {
+                    HttpWait.Client => slot.Waited >= ClientGrace,
+                    HttpWait.Login => slot.Waited >= _grace,
+
+                    // Many clients with a few requests each are ordinary load, which only has to queue.
+                    HttpWait.Turn => counts.GetValueOrDefault(slot.Holder) == most
+                        && slot.Waited >= (isShared && most > limit / 4 ? _grace : LoneUserGrace),
+                    _ => false,
+                })
+                .MaxBy(slot => (counts.GetValueOrDefault(slot.Holder), slot.Waited));
+            abort = chosen?.Wait == HttpWait.Client ? _slots[chosen] : null;
+        }
+
+        if (chosen is null)
+        {
+            return false;
+        }
+
+        chosen.Evict();
+        abort?.Invoke();
+        onEvicted(chosen.Holder, counts.GetValueOrDefault(chosen.Holder));
+        return true;
+    }
+}
