@@ -21,6 +21,7 @@ let tests =
         PeerTrustTests.tests
         ProxyTests.tests
         QuotaTests.tests
+        FetchQuotaTests.tests
         ApiVersionsTests.tests
         StaleCommands.tests
         StaleRequests.tests
@@ -29,6 +30,8 @@ let tests =
         IdleMembers.tests
         ChartSums.tests
         MetricsTests.tests
+        SharedPorts.tests
+        OtherTeams.tests
         MechanismTests.tests
         GuessingTests.tests
         Layers.tests

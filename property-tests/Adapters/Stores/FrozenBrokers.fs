@@ -171,9 +171,10 @@ let private tokenOf scene =
 let private isAccepted scene token =
     task {
         let client = Net.IPEndPoint(Net.IPAddress.Loopback, 1)
+        let slot = Tansu.Broker.Http.HttpSlot(client.Address, TimeProvider.System)
 
         let! user =
-            scene.sleeper.Broker.Logins.CheckTokenAsync(client, token, CancellationToken.None)
+            scene.sleeper.Broker.Logins.CheckTokenAsync(client, slot, token, CancellationToken.None)
 
         return not (isNull (box user))
     }

@@ -21,42 +21,51 @@ let private sha256 = ScramMechanism.Sha256
 let private queue =
     testCaseTask "PLAIN: a client that has logged in before does not wait behind wrong passwords" (fun () ->
         task {
-            use checks = new PasswordChecks(1, 3)
+            let checks = PasswordChecks(1, 3)
             use gone = new CancellationTokenSource()
             let keys = ScramKeys.Of(sha256, "secret")
 
             let check user (keys: ScramKeys) password =
-                checks.MatchAsync(user, sha256, keys, password, gone.Token).AsTask()
+                checks.CheckAsync(user, sha256, keys, password, gone.Token).AsTask()
 
             let! isRight = check "anna" keys "secret"
-            Expect.isTrue isRight "right"
+            Expect.equal isRight PasswordVerdict.Right "right"
+            let guess () = string (Guid.NewGuid())
+            let! first = check "anna" keys "old"
+            Expect.equal first PasswordVerdict.Wrong "an old password"
 
             // Check with so many iterations that it takes a second or so.
             let slow = ScramKeys([| 1uy |], Array.zeroCreate 32, Array.zeroCreate 32, 5_000_000)
-            let running = Task.Run<bool>(fun () -> check "bert" slow "guess")
-            let mutable waiting = check "bert" keys "guess"
+            let running = Task.Run<PasswordVerdict>(fun () -> check "bert" slow "guess")
+            let mutable waiting = check "bert" keys (guess ())
 
             while waiting.IsCompleted && not running.IsCompleted do
-                waiting <- check "bert" keys "guess"
+                waiting <- check "bert" keys (guess ())
 
-            let another = check "bert" keys "guess"
+            let another = check "bert" keys (guess ())
             Expect.isFalse another.IsCompleted "the others wait"
 
             Expect.throwsT<KafkaFormatException>
-                (fun () -> (check "bert" keys "guess").GetAwaiter().GetResult() |> ignore)
+                (fun () -> (check "bert" keys (guess ())).GetAwaiter().GetResult() |> ignore)
                 "at most three wait"
 
+            Expect.isFalse (check "carl" keys "secret").IsCompleted "another user may still wait"
+            Expect.equal (check "anna" keys "old").Result PasswordVerdict.WrongAgain "a retry loop needs no check"
             let known = check "anna" keys "secret"
             Expect.isFalse running.IsCompleted "the slow check is under way"
-            Expect.isTrue (known.IsCompletedSuccessfully && known.Result) "a known client does not wait"
+
+            Expect.isTrue
+                (known.IsCompletedSuccessfully && known.Result = PasswordVerdict.Right)
+                "a known client does not wait"
+
             gone.Cancel()
             let! isRight = running
-            Expect.isFalse isRight "wrong"
+            Expect.equal isRight PasswordVerdict.Wrong "wrong"
 
             let! isOld =
-                checks.MatchAsync("anna", sha256, ScramKeys.Of(sha256, "new"), "secret", CancellationToken.None)
+                checks.CheckAsync("anna", sha256, ScramKeys.Of(sha256, "new"), "secret", CancellationToken.None)
 
-            Expect.isFalse isOld "an earlier password"
+            Expect.equal isOld PasswordVerdict.Wrong "an earlier password"
         })
     |> Tier.all
 

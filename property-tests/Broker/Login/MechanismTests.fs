@@ -149,7 +149,7 @@ let private plain =
     testCase "PLAIN checks against the same keys"
     <| fun () ->
         let users = directory [ "anna", "secret" ]
-        use checks = new PasswordChecks 1
+        let checks = PasswordChecks 1
         let tell = answer (PlainExchange(users, checks))
         Expect.equal (tell "\000anna\000secret").User "anna" "right"
         Expect.equal (tell "anna\000anna\000secret").User "anna" "as oneself"
@@ -372,7 +372,7 @@ let private algorithms =
 let private hostile =
     Check.property "random messages log nobody in, and break nothing" (fun (messages: byte array list) (cut: int) ->
         let users = directory [ "anna", "secret" ]
-        use checks = new PasswordChecks 1
+        let checks = PasswordChecks 1
         use log = LoggerConfiguration().CreateLogger()
         let url = Uri "file:///nothing"
         let source = TokenKeySource(url, log, TimeProvider.System)

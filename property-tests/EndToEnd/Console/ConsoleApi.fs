@@ -369,7 +369,7 @@ let private limits = [
 
         Expect.stringContains (string (snd (api.Send("GET", "topics")))) "too large" "refused"
 
-    testCase "twelve wrong logins wait for their answer, one more is refused, and health checks go on"
+    testCase "wrong logins wait for their answer, while the right one and health checks are served"
     <| fun () ->
         let flags = [ "--listener-url"; "sasl+tcp://127.0.0.1:0" ]
 
@@ -379,11 +379,15 @@ let private limits = [
         use client = new HttpClient(Timeout = patience)
         client.DefaultRequestHeaders.Add("Authorization", "Basic " + Convert.ToBase64String("root:wrong"B))
         let url = urlOf broker + "/api/session"
-        let answers = [ for _ in 1..13 -> client.GetAsync url ]
-        soon "an answer" (fun () -> answers |> List.exists _.IsCompleted)
+        let answers = [ for _ in 1..30 -> client.GetAsync url ]
+        soon "the failures" (fun () -> broker.Process.Log.Contains "wrong password for user 'root'")
         Expect.equal (fst (broker.Page "/health")) HttpStatusCode.OK "health"
-        let answered = answers |> List.filter _.IsCompleted
-        Expect.equal [ for answer in answered -> int answer.Result.StatusCode ] [ 429 ] "the others still wait"
+        use right = new HttpRequestMessage(HttpMethod.Get, url)
+        let password = firstUser |> List.find (fst >> (=) "ADMIN_PASSWORD") |> snd
+        let login = System.Text.Encoding.UTF8.GetBytes("root:" + password)
+        right.Headers.Add("Authorization", "Basic " + Convert.ToBase64String login)
+        Expect.equal (client.Send right).StatusCode HttpStatusCode.OK "the operator"
+        Expect.isFalse (answers |> List.exists _.IsCompleted) "the others still wait"
 
     testCase "a quota holds back the requests that follow"
     <| fun () ->

@@ -192,14 +192,14 @@ let tests =
 
                 soon "another one is served after the first" (fun () -> isNewAnswered port)
 
-        testCase "connections stay open, but never hold all workers, and a body may come in chunks"
+        testCase "connections stay open, but never fill the port, and a body may come in chunks"
         <| fun () ->
             use broker = new FlaggedBroker([])
             let health = "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"
             let lines = ResizeArray<Line>()
 
             let kept = [
-                for _ in 0 .. HttpPort.MaxConnections do
+                for _ in 0 .. 2 * HttpServer.MaxKeptConnections do
                     let line = new Line(broker.MetricsPort)
                     lines.Add line
 
@@ -207,7 +207,7 @@ let tests =
                         line
             ]
 
-            Expect.equal kept.Length (HttpPort.MaxConnections / 2) "connections that stay open"
+            Expect.equal kept.Length HttpServer.MaxKeptConnections "connections that stay open"
             Expect.equal (kept.Head.Ask health).Head "HTTP/1.1 200 OK" "a second request"
             lines |> Seq.iter (fun line -> (line :> IDisposable).Dispose())
 

@@ -181,9 +181,10 @@ let private fresh =
                 Expect.stringContains (Encoding.UTF8.GetString(answer.AuthBytes.ToArray())) $",s={salt}," "the new salt"
                 do! setPassword admin user (password + "-http")
                 let client = Net.IPEndPoint(Net.IPAddress.Loopback, 1)
+                let slot = Tansu.Broker.Http.HttpSlot(client.Address, TimeProvider.System)
 
                 let! principal =
-                    other.Logins.CheckAsync(client, user, password + "-http", CancellationToken.None)
+                    other.Logins.CheckAsync(client, slot, user, password + "-http", CancellationToken.None)
 
                 Expect.equal principal $"User:{user}" "over HTTP"
 

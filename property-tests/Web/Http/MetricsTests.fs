@@ -506,7 +506,7 @@ let private hostile =
             task {
                 let time = ManualTime()
                 use scene = new Scene(time, MetricsAuth.None)
-                let silent = [ for _ in 1 .. HttpPort.MaxConnections -> scene.ConnectToMetrics() ]
+                let silent = [ for _ in 1 .. HttpSlots.MinLimit -> scene.ConnectToMetrics() ]
                 let endings = Task.WhenAll [ for client in silent -> receiveAll client ]
 
                 do!
