@@ -89,6 +89,11 @@ module internal ClientCommands =
                 "A substring of the topic name, or a pattern with * and ?, such as 'orders-*'; may be repeated. \
                  [default: all]"
             flag "--deleted" "" "List the deleted topics that `tansu topic undelete` can recover, newest first."
+            flag
+                "--unused"
+                "duration"
+                "Only topics without a write, a commit or a subscribed group member for this long, such as 30d (Tansu \
+                 only). Readers without a group are not seen."
         ]
         command "topic describe" "Show record counts, partitions, leaders, offsets and configurations of topics." [
             flag "" "name" "The topic to describe; may be repeated. [default: all]"
@@ -141,6 +146,10 @@ module internal ClientCommands =
             flag "--type" "name" "Only groups of these types: classic, consumer, share or streams."
             flag "--topic" "name" "Only groups that read this topic, with their lag in it. Alias: -t."
             flag "--lag" "" "Also show the total lag of each group. This is the default on a terminal."
+            flag
+                "--unused"
+                "duration"
+                "Only groups without a member or a commit for this long, such as 1d (Tansu only)."
         ]
         command "group describe" "Show members, assignments, committed offsets and lag of consumer groups." [
             flag "" "name" "The group to describe; may be repeated. [default: all]"
@@ -180,7 +189,11 @@ module internal ClientCommands =
             flag "--dry-run" "" "Only show the new offsets. This is the default."
         ]
         command "group delete" "Delete consumer groups that have no active members." [
-            flag "" "name" "The group to delete, with its offsets; may be repeated."
+            flag
+                ""
+                "name"
+                "The group to delete with its offsets, or a pattern with * and ?, such as 'test-*'; may be repeated. A \
+                 pattern lists its groups and asks first, or needs --execute in a script."
         ]
         command "group delete-offsets" "Delete committed offsets of a consumer group." [
             flag "" "name" "The group, which must not be subscribed to the topic."

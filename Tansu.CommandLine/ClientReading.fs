@@ -317,6 +317,9 @@ module internal ClientReading =
         | Some durationMs -> Ok durationMs
         | None -> isoDuration text
 
+    let private idleMs typed =
+        one "--unused" typed |> Option.defaultValue "" |> valued "--unused" duration
+
     /// Reads a moment of the history.
     let pastTime (text: string) : Result<PastTime, string> =
         match
@@ -563,6 +566,11 @@ module internal ClientReading =
         | "apply" -> ApplyFile(theOnly "file" typed, has "--execute" typed)
         | "export" -> ExportFile(Array.ofList (all "--topic" typed))
         | "topic create" -> OnTopics(createTopics typed)
+        | "topic list" when has "--unused" typed ->
+            if has "--deleted" typed then
+                refuse "--unused and --deleted are mutually exclusive"
+
+            OnTopics(ListUnusedTopics(Array.ofList (all "" typed), idleMs typed))
         | "topic list" when has "--deleted" typed -> OnHistory(ListDeletedTopics(Array.ofList (all "" typed)))
         | "topic list" -> OnTopics(ListTopics(Array.ofList (all "" typed)))
         | "topic describe" -> OnTopics(DescribeTopics(Array.ofList (List.distinct (all "" typed))))
@@ -576,6 +584,8 @@ module internal ClientReading =
                 split "--state" typed, split "--type" typed, has "--lag" typed
 
             match one "--topic" typed with
+            | topic when has "--unused" typed ->
+                OnGroups(ListUnusedGroups(Option.toObj topic, states, types, withLag, idleMs typed))
             | Some topic -> OnGroups(ListReaders(topic, states, types, withLag))
             | None -> OnGroups(ListGroups(states, types, withLag))
         | "group describe" when has "--duration" typed && not (has "--members" typed) ->

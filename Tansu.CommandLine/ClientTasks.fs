@@ -114,6 +114,8 @@ type TopicTask =
     | DeleteTopics of topics: string array * ifExists: bool
     /// Delete the records before a position. Only prints the plan unless `execute` is set.
     | DeleteRecordsBefore of topics: TopicScope array * target: ResetTarget * execute: bool
+    /// List those of the topics that fit the patterns and have had no use for a time.
+    | ListUnusedTopics of patterns: string array * idleMs: int64
 
 /// The tasks of `tansu group`.
 [<NoComparison>]
@@ -136,6 +138,13 @@ type GroupTask =
     | DeleteOffsets of group: string * topics: TopicScope array
     /// Describe groups twice, and say whether they gain or fall back.
     | WatchGroups of groups: string array * seconds: int
+    /// List the groups that have had no use for a time. With a topic, only those that read it.
+    | ListUnusedGroups of
+        topic: (string | null) *
+        states: string array *
+        types: string array *
+        withLag: bool *
+        idleMs: int64
 
 /// The owner of configurations.
 [<NoComparison>]

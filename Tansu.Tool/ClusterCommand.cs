@@ -61,14 +61,10 @@ internal static class ClusterCommand
                 var client = Clients.ClientOf(settings, version);
                 await using var _ = client.ConfigureAwait(false);
                 var consequences = new Consequences(client, CancellationToken.None);
-                if (task is ClientTask.OnTopics { Item: TopicTask.DeleteTopics delete }
-                    && Array.Exists(delete.topics, ValueText.IsPattern))
-                {
-                    await new PatternDeletion(client, answer, confirmation)
-                        .RunAsync(delete, consequences.OfDeleteAsync, CancellationToken.None).ConfigureAwait(false);
-                }
-                else if (Consequences.IsDryRun(task)
-                    || await GoesOnAsync(() => consequences.OfAsync(task)).ConfigureAwait(false))
+                var byPattern = new PatternDeletion(client, answer, confirmation, consequences.OfAsync);
+                if (!await byPattern.TryRunAsync(task, CancellationToken.None).ConfigureAwait(false)
+                    && (Consequences.IsDryRun(task)
+                        || await GoesOnAsync(() => consequences.OfAsync(task)).ConfigureAwait(false)))
                 {
                     await RunAsync(client, task, answer, CancellationToken.None).ConfigureAwait(false);
                 }

@@ -144,13 +144,26 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
     }
 
     /// <summary>The number of partitions of each topic that exists, as far as the client may know.</summary>
-    private async Task<Dictionary<string, int>> PartitionsAsync(string[] topics) =>
-        (await client.RetryAsync(token => client.MetadataAsync(topics, token), cancellationToken)).Topics
-            .Where(static item => item.Value.ErrorCode != ErrorCode.UnknownTopicOrPartition)
-            .ToDictionary(static item => item.Key, static item => item.Value.Partitions.Length, StringComparer.Ordinal);
+    private async Task<Dictionary<string, int>> PartitionsAsync(string[] topics)
+    {
+        var counts = new Dictionary<string, int>(StringComparer.Ordinal);
+        foreach (var some in RequestBatches.Of(topics))
+        {
+            var metadata = await client.RetryAsync(token => client.MetadataAsync(some, token), cancellationToken);
+            foreach (var (name, topic) in metadata.Topics)
+            {
+                if (topic.ErrorCode != ErrorCode.UnknownTopicOrPartition)
+                {
+                    counts[name] = topic.Partitions.Length;
+                }
+            }
+        }
+
+        return counts;
+    }
 
     /// <summary>The plan of deleting topics by their exact names.</summary>
-    public async Task<ChangePlan> OfDeleteAsync(string[] topics) =>
+    private async Task<ChangePlan> OfDeleteAsync(string[] topics) =>
         Array.FindAll(topics, (await PartitionsAsync(topics)).ContainsKey) is { Length: > 0 } found
             ? await UnlessKeptAsync($"delete {Named("topic", found)}", "the records")
             : new("delete nothing") { Notes = [$"There is no {Named("topic", topics)}."] };

@@ -11,6 +11,10 @@ namespace Tansu.Broker.Handlers;
 /// </summary>
 internal sealed class DescribeAclsHandler(ClusterAccess access) : Handler<DescribeAclsRequest, DescribeAclsResponse>
 {
+    /// <summary>The memory of an ACL and of a resource in the response. Their strings belong to the state.</summary>
+    private const int AclBytes = 56;
+    private const int ResourceBytes = 96;
+
     public override async ValueTask<DescribeAclsResponse?> HandleAsync(
         RequestContext context,
         DescribeAclsRequest request)
@@ -36,26 +40,31 @@ internal sealed class DescribeAclsHandler(ClusterAccess access) : Handler<Descri
 
         // Tools read back what they have written, perhaps through another broker.
         await admin.Topics.CatchUpCatalogAsync();
-        await access.Messages.HoldResponseAsync(context, [Matching().Sum(Acls.BytesOf)]);
+        var matching =
+            from pattern in admin.Cluster.Catalog.Security.Acls
+            let entries = pattern.Value.Where(entry => AclModule.matches(filter, new Acl(pattern.Key, entry)))
+            where entries.Any()
+            select (Resource: pattern.Key, Entries: entries);
+        await access.Messages.HoldResponseAsync(context, matching.Select(static one =>
+            ResourceBytes + MessageBudget.BytesOf(one.Resource.Name) + one.Entries.Sum(BytesOf)));
         return new DescribeAclsResponse
         {
-            Resources = [.. Matching()
-                .GroupBy(static acl => acl.Resource)
-                .Select(static resource => new DescribeAclsResponse.DescribeAclsResource
+            Resources = [.. matching.Select(static one => new DescribeAclsResponse.DescribeAclsResource
+            {
+                ResourceType = (sbyte)one.Resource.Type,
+                ResourceName = one.Resource.Name,
+                PatternType = (sbyte)one.Resource.Pattern,
+                Acls = [.. one.Entries.Select(static entry => new DescribeAclsResponse.AclDescription
                 {
-                    ResourceType = (sbyte)resource.Key.Type,
-                    ResourceName = resource.Key.Name,
-                    PatternType = (sbyte)resource.Key.Pattern,
-                    Acls = [.. resource.Select(static acl => new DescribeAclsResponse.AclDescription
-                    {
-                        Principal = acl.Entry.Principal,
-                        Host = acl.Entry.Host,
-                        Operation = (sbyte)acl.Entry.Operation,
-                        PermissionType = (sbyte)acl.Entry.Permission,
-                    })],
+                    Principal = entry.Principal,
+                    Host = entry.Host,
+                    Operation = (sbyte)entry.Operation,
+                    PermissionType = (sbyte)entry.Permission,
                 })],
+            })],
         };
-
-        IEnumerable<Acl> Matching() => Security.acls(admin.Cluster.Catalog.Security).Where(acl => AclModule.matches(filter, acl));
     }
+
+    private static long BytesOf(AclEntry entry) =>
+        AclBytes + MessageBudget.BytesOf(entry.Principal) + MessageBudget.BytesOf(entry.Host);
 }

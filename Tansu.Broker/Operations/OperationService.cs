@@ -43,8 +43,9 @@ internal sealed class OperationService(
     /// <exception cref="KafkaClientException">The operation is refused, or has failed.</exception>
     public async Task<OperationAnswer> AnswerAsync(OperationCall call)
     {
-        // Tools read back what they have written, perhaps through another broker. Surveys need no store.
-        if (call.Operation is not (Survey or CloseConnection or ReadLagTimes))
+        // Tools read back what they have written, perhaps through another broker. Surveys need no store, and
+        // the list of topics waits for it only briefly.
+        if (call.Operation is not (Survey or CloseConnection or ReadLagTimes or ReadTopicPage))
         {
             await access.CatchUpCatalogAsync();
         }
@@ -71,6 +72,9 @@ internal sealed class OperationService(
             Survey survey => new(await SurveyAsync(SurveyWork.QuestionOf(survey))),
             CloseConnection close => await CloseAsync(call, Enter(Operation.Alter, "closing a connection"), close),
             ReadLagTimes read => new(await LagWork.ReadAsync(topics, lags, context, read)),
+            ReadTopicPage read => new(await new TopicListWork(access, topics, context).ReadAsync(read)),
+            ReadGroupPage read => new(await new CoordinatorListWork(groups, context).ReadAsync(read)),
+            ReadTransactionPage read => new(await new CoordinatorListWork(groups, context).ReadAsync(read)),
             ResetAndRejoin { Executes: false } => new(new RejoinReport(0)),
             ResetAndRejoin reset => await FollowAsync(
                 call, JobOf(call, RejoinWork.Kind, new RejoinWork(groups, topics, context, reset).Prepare(), out _)),

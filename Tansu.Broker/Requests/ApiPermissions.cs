@@ -55,6 +55,7 @@ internal sealed class ApiPermissions
             Group(Operation.DescribeConfigs),
             Group(Operation.Read),
             Group(Operation.Describe),
+            TransactionalId(Operation.Describe),
             Cluster(Operation.Describe),
             Cluster(Operation.DescribeConfigs),
             Cluster(Operation.Alter)),

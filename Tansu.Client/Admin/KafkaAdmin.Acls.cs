@@ -7,7 +7,7 @@ internal sealed partial class KafkaAdmin
 {
     /// <summary>Creates permissions. Those that exist count as created.</summary>
     public Task<Outcome<AclBinding>[]> CreateAclsAsync(AclBinding[] acls, CancellationToken token) => ForEachAsync(
-        acls,
+        RequestBatches.Of(acls).Skip(1).Any() ? [.. acls.OrderBy(RankOf)] : acls,
         client.ControllerAsync,
         left => new CreateAclsRequest
         {
@@ -50,5 +50,13 @@ internal sealed partial class KafkaAdmin
                 acl.Principal, acl.Host, acl.Operation, acl.PermissionType),
             acl.ErrorCode,
             acl.ErrorMessage))];
+    }
+
+    /// <summary>Orders the ACLs of several requests, so that the client keeps its own access until the last.</summary>
+    private static int RankOf(AclBinding acl)
+    {
+        const sbyte cluster = 4;
+        const sbyte allow = 3;
+        return acl.ResourceType != cluster ? 0 : acl.PermissionType == allow ? -1 : 1;
     }
 }

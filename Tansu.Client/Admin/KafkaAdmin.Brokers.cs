@@ -16,13 +16,46 @@ internal sealed partial class KafkaAdmin
     /// <summary>Each of these requests gets a fifth of the client's timeout.</summary>
     private const int DetailShare = 5;
 
-    /// <summary>Lists the directories of a broker, with the size of each partition in them.</summary>
-    /// <returns>Null if the broker does not tell them to this client, or not soon.</returns>
-    public async Task<DescribeLogDirsResponse.DescribeLogDirsResult[]?> TryDescribeLogDirsAsync(int nodeId, CancellationToken cancellationToken)
+    /// <summary>The most partitions and topics whose sizes fit into one response of the smallest broker.</summary>
+    private const int SizesAtOnce = 50_000;
+
+    /// <summary>Visits the directories of a broker, with the size of each partition in them.</summary>
+    /// <param name="nodeId">The broker.</param>
+    /// <param name="cluster">All topics.</param>
+    /// <param name="wanted">The topics whose sizes are needed. A small cluster reports the others too.</param>
+    /// <param name="visit">Gets each directory, in a large cluster once for each batch of partitions.</param>
+    /// <param name="cancellationToken">Cancels the operation.</param>
+    /// <returns>False if the broker does not tell them to this client, or not soon.</returns>
+    public async Task<bool> TryVisitLogDirsAsync(
+        int nodeId,
+        ClusterOutline cluster,
+        TopicOutline[] wanted,
+        Action<DescribeLogDirsResponse.DescribeLogDirsResult> visit,
+        CancellationToken cancellationToken)
     {
-        var request = new DescribeLogDirsRequest { Topics = null };
-        var response = await TryAskAsync(client.Node(nodeId), request, cancellationToken);
-        return response is { Results.Length: > 0 } ? response.Results : null;
+        var requests = cluster.PartitionCount + cluster.Topics.Length <= SizesAtOnce
+            ? [new DescribeLogDirsRequest { Topics = null }]
+            : RequestBatches.Of(ClusterOutline.PartitionsOf(wanted)).Select(RequestOf);
+        foreach (var request in requests)
+        {
+            if (await TryAskAsync(client.Node(nodeId), request, cancellationToken) is not { Results: [_, ..] } response)
+            {
+                return false;
+            }
+
+            Array.ForEach(response.Results, visit);
+        }
+
+        return true;
+
+        static DescribeLogDirsRequest RequestOf(TopicPartition[] some) => new()
+        {
+            Topics = ByTopic(some, static (topic, partitions) => new DescribeLogDirsRequest.DescribableLogDirTopic
+            {
+                Topic = topic,
+                Partitions = Array.ConvertAll(partitions, static one => one.Partition),
+            }),
+        };
     }
 
     /// <summary>Finds the levels of a broker's features.</summary>
@@ -80,33 +113,37 @@ internal sealed partial class KafkaAdmin
 
     /// <summary>Finds the bytes of topics, counting each partition once, with its largest replica.</summary>
     /// <returns>The bytes by topic; empty if a broker does not tell them, because the sums would be too low.</returns>
-    public async Task<Dictionary<string, long>> TopicBytesAsync(ClusterMetadata metadata, CancellationToken cancellationToken)
+    public async Task<Dictionary<string, long>> TopicBytesAsync(
+        ClusterOutline cluster, TopicOutline[] wanted, CancellationToken cancellationToken)
     {
         var byPartition = new Dictionary<TopicPartition, long>();
-        foreach (var nodeId in metadata.Nodes.Keys)
+        var byTopic = new Dictionary<string, long>(StringComparer.Ordinal);
+        foreach (var nodeId in cluster.Brokers.Nodes.Keys)
         {
-            if (await TryDescribeLogDirsAsync(nodeId, cancellationToken) is not { } directories)
+            if (!await TryVisitLogDirsAsync(nodeId, cluster, wanted, Add, cancellationToken))
             {
                 return [];
             }
+        }
 
-            foreach (var topic in directories.SelectMany(directory => directory.Topics))
+        return byTopic;
+
+        void Add(DescribeLogDirsResponse.DescribeLogDirsResult directory)
+        {
+            foreach (var topic in directory.Topics)
             {
                 foreach (var replica in topic.Partitions)
                 {
                     var partition = new TopicPartition(topic.Name, replica.PartitionIndex);
-                    byPartition[partition] = Math.Max(byPartition.GetValueOrDefault(partition), replica.PartitionSize);
+                    var growth = Math.Max(0, replica.PartitionSize - byPartition.GetValueOrDefault(partition));
+                    byTopic[topic.Name] = byTopic.GetValueOrDefault(topic.Name) + growth;
+                    if (growth > 0)
+                    {
+                        byPartition[partition] = replica.PartitionSize;
+                    }
                 }
             }
         }
-
-        var byTopic = new Dictionary<string, long>(StringComparer.Ordinal);
-        foreach (var (partition, bytes) in byPartition)
-        {
-            byTopic[partition.Topic] = byTopic.GetValueOrDefault(partition.Topic) + bytes;
-        }
-
-        return byTopic;
     }
 
     // A list is useful without its details, so a broker that fails must neither end nor stall the command.

@@ -18,29 +18,10 @@ internal sealed partial class KafkaAdmin
 
     /// <summary>Does the same. Returns null if stable offsets are required, and an open transaction has some.</summary>
     public Task<IReadOnlyDictionary<TopicPartition, CommittedOffset>?> CommittedOffsetsAsync(
-        string groupId, bool requireStable, CancellationToken cancellationToken)
-    {
-        return client.RetryAsync(FetchAsync, cancellationToken);
-
-        async Task<IReadOnlyDictionary<TopicPartition, CommittedOffset>?> FetchAsync(CancellationToken token)
-        {
-            var connection = await client.CoordinatorAsync(CoordinatorType.Group, groupId, token);
-            var version = connection.VersionOf<OffsetFetchRequest>(LastWithTopicNames);
-            var request = version >= FirstWithGroups
-                ? new OffsetFetchRequest { Groups = [new() { GroupId = groupId, Topics = null }] }
-                : new OffsetFetchRequest { GroupId = groupId, Topics = null };
-            request.RequireStable = requireStable && version >= FirstWithStableOffsets;
-            var response = await connection.AskAsync(request, token, version);
-            try
-            {
-                return version >= FirstWithGroups ? CommittedOf(Only(response.Groups)) : CommittedOf(response);
-            }
-            catch (KafkaClientException failure) when (requireStable && failure.Code == ErrorCode.UnstableOffsetCommit)
-            {
-                return null;
-            }
-        }
-    }
+        string groupId, bool requireStable, CancellationToken cancellationToken) => WholeOrInPiecesAsync(
+        token => FetchCommittedAsync(groupId, partitions: null, requireStable, token),
+        () => CommittedInPiecesAsync(groupId, requireStable, cancellationToken),
+        cancellationToken);
 
     /// <summary>Commits offsets for a group that has no members.</summary>
     public Task<Outcome<TopicPartition>[]> CommitOffsetsAsync(
@@ -95,6 +76,32 @@ internal sealed partial class KafkaAdmin
                 OutcomeOf(new TopicPartition(topic.Name, answer.PartitionIndex), answer.ErrorCode));
         },
         cancellationToken);
+
+    private async Task<IReadOnlyDictionary<TopicPartition, CommittedOffset>?> FetchCommittedAsync(
+        string groupId, TopicPartition[]? partitions, bool requireStable, CancellationToken token)
+    {
+        var connection = await client.CoordinatorAsync(CoordinatorType.Group, groupId, token);
+        var version = connection.VersionOf<OffsetFetchRequest>(LastWithTopicNames);
+        var topics = partitions is null ? null : ByTopic(partitions, TopicOf);
+
+        // The older form names no partitions, and so gets all offsets with each piece.
+        var request = version >= FirstWithGroups
+            ? new OffsetFetchRequest { Groups = [new() { GroupId = groupId, Topics = topics }] }
+            : new OffsetFetchRequest { GroupId = groupId, Topics = null };
+        request.RequireStable = requireStable && version >= FirstWithStableOffsets;
+        var response = await connection.AskAsync(request, token, version);
+        try
+        {
+            return version >= FirstWithGroups ? CommittedOf(Only(response.Groups)) : CommittedOf(response);
+        }
+        catch (KafkaClientException failure) when (requireStable && failure.Code == ErrorCode.UnstableOffsetCommit)
+        {
+            return null;
+        }
+
+        static OffsetFetchRequest.OffsetFetchRequestTopics TopicOf(string name, TopicPartition[] some) =>
+            new() { Name = name, PartitionIndexes = Array.ConvertAll(some, static one => one.Partition) };
+    }
 
     // A group that does not exist has no committed offsets, which is not an error here.
     private static Offsets CommittedOf(OffsetFetchResponse.OffsetFetchResponseGroup group) => OffsetsOf(

@@ -22,7 +22,8 @@ internal sealed partial class KafkaAdmin
     public async Task<ListGroupsResponse.ListedGroup[]> ListGroupsAsync(
         string[] states, string[] types, CancellationToken cancellationToken)
     {
-        return await client.RetryAsync(ListAsync, cancellationToken);
+        return await WholeOrInPiecesAsync(
+            ListAsync, () => ListGroupsInPiecesAsync(states, types, cancellationToken), cancellationToken);
 
         async Task<ListGroupsResponse.ListedGroup[]> ListAsync(CancellationToken token)
         {
@@ -76,11 +77,9 @@ internal sealed partial class KafkaAdmin
             var answers = new List<Outcome<string>>();
             foreach (var ofBroker in coordinators.Keys.GroupBy(id => coordinators[id]))
             {
-                foreach (var ids in ofBroker.Chunk(GroupsAtOnce))
-                {
-                    var response = await ofBroker.Key.AskAsync(new DeleteGroupsRequest { GroupsNames = ids }, token);
-                    answers.AddRange(response.Results.Select(static one => OutcomeOf(one.GroupId, one.ErrorCode)));
-                }
+                var request = new DeleteGroupsRequest { GroupsNames = [.. ofBroker] };
+                var response = await ofBroker.Key.AskAsync(request, token);
+                answers.AddRange(response.Results.Select(static one => OutcomeOf(one.GroupId, one.ErrorCode)));
             }
 
             return [.. answers];

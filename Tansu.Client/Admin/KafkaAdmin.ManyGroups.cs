@@ -7,7 +7,9 @@ namespace Tansu.Client;
 /// <content>The offsets of many groups with few requests (KIP-699, KIP-709).</content>
 internal sealed partial class KafkaAdmin
 {
-    private const int GroupsAtOnce = 1000;
+    /// <summary>A batch whose offsets do not fit into a broker's memory is divided into this many.</summary>
+    private const int Parts = 8;
+
     private const short FirstWithCoordinatorKeys = 4;
 
     /// <summary>Fetches the offsets of groups, as <see cref="GroupOffsetsAsync"/> does for one.</summary>
@@ -23,10 +25,9 @@ internal sealed partial class KafkaAdmin
         {
             foreach (var ofKind in groups.GroupBy(static one => one.GroupType == ShareType, static one => one.GroupId))
             {
-                foreach (var ids in ofKind.Chunk(GroupsAtOnce))
+                foreach (var ids in RequestBatches.Of(ofKind))
                 {
-                    await client.RetryAsync(
-                        token => FetchManyAsync(ids, isShare: ofKind.Key, found, token), cancellationToken);
+                    await FetchAsync(ids, isShare: ofKind.Key);
                 }
             }
         }
@@ -36,6 +37,20 @@ internal sealed partial class KafkaAdmin
         }
 
         return found;
+
+        Task<bool> FetchAsync(string[] ids, bool isShare) => WholeOrInPiecesAsync(
+            token => FetchManyAsync(ids, isShare, found, token),
+            async () =>
+            {
+                // A single group is left to the caller, whose request for it can come in pieces.
+                foreach (var some in ids.Length == 1 ? [] : ids.Chunk((ids.Length + Parts - 1) / Parts))
+                {
+                    await FetchAsync(some, isShare);
+                }
+
+                return true;
+            },
+            cancellationToken);
     }
 
     private static void TryAdd(Dictionary<string, Offsets> found, string groupId, Func<Offsets> read)

@@ -7,14 +7,13 @@ namespace Tansu.Client;
 /// <content>Transactions (KIP-664). Each request goes to the coordinator of the transactional id.</content>
 internal sealed partial class KafkaAdmin
 {
-    private const int TransactionsAtOnce = 1000;
-
     /// <summary>Describes the transactional ids of all brokers, by name.</summary>
     /// <param name="states">The states to list; none for all.</param>
     /// <param name="cancellationToken">Cancels the operation.</param>
     public Task<DescribedTransaction[]> ListTransactionsAsync(string[] states, CancellationToken cancellationToken)
     {
-        return client.RetryAsync(ListAsync, cancellationToken);
+        return WholeOrInPiecesAsync(
+            ListAsync, () => ListTransactionsInPiecesAsync(states, cancellationToken), cancellationToken);
 
         async Task<DescribedTransaction[]> ListAsync(CancellationToken token)
         {
@@ -31,14 +30,10 @@ internal sealed partial class KafkaAdmin
                         isRetriable: false);
                 }
 
-                foreach (var ids in response.TransactionStates.Select(listed => listed.TransactionalId).Chunk(TransactionsAtOnce))
+                foreach (var ids in RequestBatches.Of(response.TransactionStates.Select(one => one.TransactionalId)))
                 {
-                    // An id may have expired since it was listed.
-                    var request = new DescribeTransactionsRequest { TransactionalIds = ids };
-                    var described = (await connection.AskAsync(request, token)).TransactionStates;
-                    foreach (var transaction in described.Where(one => one.ErrorCode != ErrorCode.TransactionalIdNotFound))
+                    foreach (var transaction in await DescribeExistingAsync(connection, ids, token))
                     {
-                        KafkaError.ThrowIf(transaction.ErrorCode);
                         found[transaction.TransactionalId] = transaction;
                     }
                 }
@@ -73,5 +68,16 @@ internal sealed partial class KafkaAdmin
             TransactionTimeoutMs = open.TransactionTimeoutMs,
         };
         await client.AskAsync(coordinator, fence, response => KafkaError.Of(response.ErrorCode), cancellationToken);
+    }
+
+    private static async Task<DescribedTransaction[]> DescribeExistingAsync(
+        KafkaConnection connection, string[] ids, CancellationToken token)
+    {
+        // An id may have expired since it was listed.
+        var response = await connection.AskAsync(new DescribeTransactionsRequest { TransactionalIds = ids }, token);
+        var found = Array.FindAll(
+            response.TransactionStates, static one => one.ErrorCode != ErrorCode.TransactionalIdNotFound);
+        Array.ForEach(found, static one => KafkaError.ThrowIf(one.ErrorCode));
+        return found;
     }
 }

@@ -14,7 +14,7 @@ internal sealed partial class KafkaAdmin(KafkaClient client)
 
     private int TimeoutMs => (int)client.Options.Timeout.TotalMilliseconds;
 
-    /// <summary>Sends a request for several keys, and repeats it for those that got a retriable error.</summary>
+    /// <summary>Sends requests for several keys, and repeats them for those that got a retriable error.</summary>
     /// <param name="keys">The keys, each once.</param>
     /// <param name="ask">Sends a request for the remaining keys, and returns an outcome for each.</param>
     /// <param name="cancellationToken">Cancels the operation.</param>
@@ -27,14 +27,12 @@ internal sealed partial class KafkaAdmin(KafkaClient client)
         where TKey : notnull
     {
         var done = new Dictionary<TKey, Outcome<TKey>>();
-        if (keys.Length == 0)
-        {
-            return [];
-        }
-
         try
         {
-            await client.RetryAsync(AttemptAsync, cancellationToken);
+            foreach (var batch in RequestBatches.Of(keys))
+            {
+                await client.RetryAsync(token => AttemptAsync(batch, token), cancellationToken);
+            }
         }
         catch (KafkaClientException failure) when (done.Count > 0)
         {
@@ -46,11 +44,11 @@ internal sealed partial class KafkaAdmin(KafkaClient client)
 
         return Array.ConvertAll(keys, key => done[key]);
 
-        async Task<bool> AttemptAsync(CancellationToken token)
+        async Task<bool> AttemptAsync(TKey[] batch, CancellationToken token)
         {
             KafkaError? again = null;
-            var left = Array.FindAll(keys, key => !done.ContainsKey(key));
-            foreach (var outcome in await ask(left, token))
+            var left = Array.FindAll(batch, key => !done.ContainsKey(key));
+            foreach (var outcome in left.Length == 0 ? [] : await ask(left, token))
             {
                 if (outcome.Error is { } error && KafkaError.IsRetriable(error.Code))
                 {

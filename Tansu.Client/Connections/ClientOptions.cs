@@ -39,8 +39,8 @@ internal sealed class ClientOptions
     /// <summary>The longest wait before a retry.</summary>
     public TimeSpan MaxBackoff { get; init; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>The largest reply that the client accepts, in bytes.</summary>
-    public int MaxReplyBytes { get; init; } = 1 << 29;
+    /// <summary>The largest reply that the client accepts, in bytes. Tansu sends no larger one.</summary>
+    public int MaxReplyBytes { get; init; } = 1 << 30;
 
     /// <summary>The clock for timeouts and waits.</summary>
     public TimeProvider TimeProvider { get; init; } = TimeProvider.System;

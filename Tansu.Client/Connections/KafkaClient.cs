@@ -155,6 +155,14 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
     public Task<ClusterMetadata> MetadataAsync(string[]? topics, CancellationToken cancellationToken) =>
         MetadataAsync(topics, createsTopics: false, cancellationToken);
 
+    /// <summary>Asks for all topics, where their partitions' leaders and replicas do not matter.</summary>
+    public async Task<ClusterOutline> OutlineAsync(CancellationToken cancellationToken)
+    {
+        var outline = await (await AnyAsync(cancellationToken)).AskOutlineAsync(cancellationToken);
+        Remember(outline.Brokers);
+        return outline;
+    }
+
     /// <summary>
     /// Asks for a topic until it has leaders. The broker creates it if it creates topics for producers.
     /// </summary>
@@ -190,23 +198,33 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
     {
         var connection = await AnyAsync(cancellationToken);
         var version = connection.VersionOf<MetadataRequest>();
-        var request = new MetadataRequest
+        var responses = new List<MetadataResponse>();
+        foreach (var some in RequestBatches.Of(topics ?? []).DefaultIfEmpty([]))
         {
-            // In version 0 an empty array means all topics, and there is no way to ask for none.
-            Topics = topics is null
-                ? version == 0 ? [] : null
-                : Array.ConvertAll(topics, name => new MetadataRequest.MetadataRequestTopic { Name = name }),
-            AllowAutoTopicCreation = createsTopics,
-        };
-        var response = await connection.AskAsync(request, cancellationToken, version);
-        KafkaError.ThrowIf(response.ErrorCode);
-        var metadata = new ClusterMetadata(response);
+            var request = new MetadataRequest
+            {
+                // In version 0 an empty array means all topics, and there is no way to ask for none.
+                Topics = topics is null
+                    ? version == 0 ? [] : null
+                    : Array.ConvertAll(some, name => new MetadataRequest.MetadataRequestTopic { Name = name }),
+                AllowAutoTopicCreation = createsTopics,
+            };
+            responses.Add(await connection.AskAsync(request, cancellationToken, version));
+            KafkaError.ThrowIf(responses[^1].ErrorCode);
+        }
+
+        responses[^1].Topics = [.. responses.SelectMany(static response => response.Topics)];
+        var metadata = new ClusterMetadata(responses[^1]);
+        Remember(metadata);
+        return metadata;
+    }
+
+    private void Remember(ClusterMetadata metadata)
+    {
         if (metadata.Nodes.Count > 0)
         {
             _brokers = metadata;
         }
-
-        return metadata;
     }
 
     /// <summary>

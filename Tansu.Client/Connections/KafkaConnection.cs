@@ -116,6 +116,24 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
         where TResponse : IMessage<TResponse> =>
         AskAsync<TRequest, TResponse>((TRequest)request, VersionOf<TRequest>(highest), cancellationToken);
 
+    /// <summary>Asks for the metadata of all topics, and keeps only its outline.</summary>
+    /// <exception cref="KafkaClientException">The connection broke, or no response came in time.</exception>
+    public async Task<ClusterOutline> AskOutlineAsync(CancellationToken cancellationToken)
+    {
+        var version = VersionOf<MetadataRequest>();
+        var request = new MetadataRequest { Topics = version == 0 ? [] : null, AllowAutoTopicCreation = false };
+        var frame = await ExchangeAsync(Encode(request, version), cancellationToken);
+        try
+        {
+            var reader = AfterHeader<MetadataResponse>(frame, version);
+            return ClusterOutline.Read(ref reader, version);
+        }
+        catch (KafkaFormatException failure)
+        {
+            throw Malformed(failure);
+        }
+    }
+
     /// <summary>
     /// Sends a request and waits for its response in pooled memory. For large and frequent responses, such as those of
     /// Fetch.
@@ -402,15 +420,23 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
     private static TResponse Read<TResponse>(ReplyFrame frame, short version)
         where TResponse : IMessage<TResponse>
     {
-        var reader = new KafkaReader(frame.Bytes);
+        // Ignore bytes after the message, as other clients do: librdkafka's mock brokers send some.
+        var reader = AfterHeader<TResponse>(frame, version);
+        return TResponse.Read(ref reader, version);
+    }
+
+    private static KafkaReader AfterHeader<TResponse>(ReplyFrame frame, short version)
+        where TResponse : IMessage<TResponse>
+    {
+        // A response lists as much as the cluster has, so only its length limits its elements.
+        var reader = new KafkaReader(frame.Bytes, maxElements: int.MaxValue);
         reader.ReadInt32();
         if (version >= TResponse.FirstFlexibleVersion && TResponse.ApiKey != ApiKeys.ApiVersions)
         {
             reader.SkipTags();
         }
 
-        // Ignore bytes after the message, as other clients do: librdkafka's mock brokers send some.
-        return TResponse.Read(ref reader, version);
+        return reader;
     }
 
     private TResponse Decode<TResponse>(ReplyFrame frame, short version)
@@ -422,10 +448,12 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
         }
         catch (KafkaFormatException failure)
         {
-            throw Break(new KafkaClientException(
-                $"malformed response from {Address.Text}: {failure.Message}", isRetriable: false, failure));
+            throw Malformed(failure);
         }
     }
+
+    private KafkaClientException Malformed(KafkaFormatException failure) => Break(new KafkaClientException(
+        $"malformed response from {Address.Text}: {failure.Message}", isRetriable: false, failure));
 
     // A broker that does not know the version answers in version 0, and lists the versions that it has.
     private async Task<ApiVersionsResponse> AskVersionsAsync(CancellationToken cancellationToken)

@@ -26,7 +26,7 @@ public ref partial struct KafkaReader
     public const int ElementCostBytes = 512;
 
     /// <summary>The memory that a byte of a string is counted with: UTF-16, and copies in the response.</summary>
-    private const int TextCostBytes = 4;
+    public const int TextCostBytes = 4;
 
     private readonly ReadOnlyMemory<byte> _frame;
     private readonly ReadOnlySpan<byte> _span;

@@ -161,12 +161,13 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
             }
         }
 
-        Acl[] acls =
-        [
-            .. found.Select(ClientValues.ToAcl)
-                .OrderBy(static acl => acl.Entry.Principal, StringComparer.Ordinal)
-                .ThenBy(static acl => acl),
-        ];
+        Write(found.Select(ClientValues.ToAcl));
+    }
+
+    /// <summary>Lists ACLs by user.</summary>
+    public void Write(IEnumerable<Acl> found)
+    {
+        Acl[] acls = [.. found.OrderBy(static acl => acl.Entry.Principal, StringComparer.Ordinal).ThenBy(acl => acl)];
         var table = new TextTable("USER", "ALLOWED", "OPERATION", "RESOURCE", "NAME", "HOST");
         foreach (var acl in acls)
         {

@@ -26,8 +26,8 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
     public async Task RunAsync(bool failsOnProblem, CancellationToken cancellationToken)
     {
         client.OnUnreachableAddress = failsOnProblem ? null : output.Notice;
-        var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken);
-        var partitions = metadata.Topics.Values.SelectMany(topic => topic.Partitions).ToArray();
+        var outline = await client.RetryAsync(client.OutlineAsync, cancellationToken);
+        var metadata = outline.Brokers;
         var features = await _admin.AnyFeaturesAsync(cancellationToken);
         var survey = features.FormatLevel > 0
             ? await FindAsync(new SurveyQuestion.Problems().ToWire(), "the list of problems", cancellationToken)
@@ -35,11 +35,11 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         Row[] brokers =
         [
             .. metadata.Nodes.Keys.Order().Select(id =>
-                new Row(id, metadata.Nodes[id].Text, partitions.Count(partition => partition.LeaderId == id))),
+                new Row(id, metadata.Nodes[id].Text, outline.Leads.GetValueOrDefault(id))),
         ];
         using var details = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         var watching = survey is null ? null : CancelOnIncidentAsync(survey, metadata, details);
-        var history = await ReadDetailsAsync(brokers, details.Token);
+        var history = await ReadDetailsAsync(outline, brokers, details.Token);
         await details.CancelAsync();
         survey = watching is null ? null : await watching;
         cancellationToken.ThrowIfCancellationRequested();
@@ -48,8 +48,9 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             : null;
         BrokerFeatures[] known = [features, .. brokers.Select(static broker => broker.Features)];
         int? shards = known.Max(static one => one.ShardCount) is > 0 and var told ? told : null;
-        output.Line($"cluster {metadata.ClusterId ?? "-"}, controller {metadata.ControllerId}, topics {metadata.Topics.Count}, "
-            + $"partitions {partitions.Length}, size {SizeOf(bytes) ?? "-"}{(shards is null ? "" : $", shards {shards}")}");
+        output.Line($"cluster {metadata.ClusterId ?? "-"}, controller {metadata.ControllerId}, "
+            + $"topics {outline.Topics.Length}, partitions {outline.PartitionCount}, "
+            + $"size {SizeOf(bytes) ?? "-"}{(shards is null ? "" : $", shards {shards}")}");
         var (level, highest) = UpgradeCommand.LevelsOf(known);
         if (level > 0)
         {
@@ -85,8 +86,8 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         {
             json.WriteString("clusterId", metadata.ClusterId);
             json.WriteNumber("controller", metadata.ControllerId);
-            json.WriteNumber("topics", metadata.Topics.Count);
-            json.WriteNumber("partitions", partitions.Length);
+            json.WriteNumber("topics", outline.Topics.Length);
+            json.WriteNumber("partitions", outline.PartitionCount);
             json.WriteNumberOrNull("bytes", bytes);
             json.WriteNumberOrNull("shards", shards);
             json.WriteFormatLevel(level, highest);
@@ -157,13 +158,13 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
     }
 
     /// <summary>Fills in the rows and returns the recovery window, as far as possible before cancellation.</summary>
-    private async Task<HistoryReport?> ReadDetailsAsync(Row[] brokers, CancellationToken token)
+    private async Task<HistoryReport?> ReadDetailsAsync(ClusterOutline outline, Row[] brokers, CancellationToken token)
     {
         try
         {
             for (var index = 0; index < brokers.Length; index++)
             {
-                brokers[index] = await WithDetailsAsync(brokers[index], token);
+                brokers[index] = await WithDetailsAsync(outline, brokers[index], token);
             }
 
             return Array.Exists(brokers, static broker => broker.Features.FormatLevel >= HistoryRules.Level)
@@ -204,7 +205,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         }
     }
 
-    private async Task<Row> WithDetailsAsync(Row broker, CancellationToken cancellationToken)
+    private async Task<Row> WithDetailsAsync(ClusterOutline outline, Row broker, CancellationToken cancellationToken)
     {
         try
         {
@@ -216,12 +217,22 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             return broker;
         }
 
-        var directories = await _admin.TryDescribeLogDirsAsync(broker.Id, cancellationToken);
+        var (bytes, directories) = (0L, new List<string>());
+        var isKnown = await _admin.TryVisitLogDirsAsync(
+            broker.Id,
+            outline,
+            outline.Topics,
+            directory =>
+            {
+                bytes += directory.Topics.SelectMany(topic => topic.Partitions).Sum(replica => replica.PartitionSize);
+                directories.Add(directory.LogDir);
+            },
+            cancellationToken);
         return broker with
         {
             Tansu = await _admin.TansuVersionAsync(broker.Id, cancellationToken),
-            Bytes = directories?.SelectMany(directory => directory.Topics).SelectMany(topic => topic.Partitions).Sum(replica => replica.PartitionSize),
-            Store = directories is null ? null : string.Join(',', Array.ConvertAll(directories, directory => directory.LogDir)),
+            Bytes = isKnown ? bytes : null,
+            Store = isKnown ? string.Join(',', directories.Distinct()) : null,
         };
     }
 

@@ -52,6 +52,9 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
 
     public string Id => group.GroupId;
 
+    /// <summary>The sum of the lags, which for an excerpt includes the partitions that are left out.</summary>
+    public long? TotalLag { get => field ?? GroupOffset.TotalLag(offsets); init; }
+
     /// <summary>The partitions in which the group makes no progress, the longest time lag first.</summary>
     public GroupOffset[] Stalled => [.. offsets.Where(IsStalled).OrderByDescending(static one => one.LagMs)];
 
@@ -117,7 +120,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         output.Table(table);
         if (!table.IsEmpty)
         {
-            output.Line($"total lag {Text(GroupOffset.TotalLag(offsets)) ?? "-"}");
+            output.Line($"total lag {Text(TotalLag) ?? "-"}");
             _trend?.WriteText(output, isStalled: Stalled.Length > 0);
         }
 
@@ -145,7 +148,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
                 json.WriteNumbers("partitions", topic.Value);
             });
         });
-        json.WriteNumberOrNull("totalLag", GroupOffset.TotalLag(offsets));
+        json.WriteNumberOrNull("totalLag", TotalLag);
         json.WriteNumberOrNull("lagMs", offsets.Max(static offset => offset.LagMs));
         json.WriteBoolean("delayed", Array.Exists(offsets, static one => one.LagMs > Domain.TimeLag.DelayedAboveMs));
         json.WriteNumberOrNull("recordsWithoutCommit", offsets.Sum(static offset => offset.RecordsWithoutCommit));

@@ -20,8 +20,11 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
     /// <exception cref="KafkaClientException">The task failed completely.</exception>
     public Task RunAsync(GroupTask task, CancellationToken cancellationToken) => task switch
     {
-        GroupTask.ListGroups list => ListAsync(null, list.states, list.types, list.withLag, cancellationToken),
-        GroupTask.ListReaders list => ListAsync(list.topic, list.states, list.types, list.withLag, cancellationToken),
+        GroupTask.ListGroups list => ListAsync(null, list.states, list.types, list.withLag, null, cancellationToken),
+        GroupTask.ListReaders list =>
+            ListAsync(list.topic, list.states, list.types, list.withLag, null, cancellationToken),
+        GroupTask.ListUnusedGroups list => ListAsync(
+            list.topic, list.states, list.types, list.withLag, new(client, output, list.idleMs), cancellationToken),
         GroupTask.DescribeGroups describe => DescribeAsync(describe.groups, describe.onlyMembers, cancellationToken),
         GroupTask.WatchGroups watch => WatchAsync(watch.groups, watch.seconds, cancellationToken),
         GroupTask.ResetOffsets reset => new OffsetReset(client, output, reset.execute)
@@ -46,7 +49,7 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
     /// <param name="groups">The groups.</param>
     /// <param name="topic">The only topic that counts; null for all.</param>
     /// <param name="cancellationToken">Cancels the operation.</param>
-    internal async Task<Dictionary<string, long?>> LagsAsync(
+    private async Task<Dictionary<string, long?>> LagsAsync(
         ListedGroup[] groups, string? topic, CancellationToken cancellationToken)
     {
         var found = await _admin.TryGroupOffsetsAsync(groups, cancellationToken);
@@ -83,36 +86,44 @@ internal sealed class GroupCommands(KafkaClient client, CommandOutput output)
     }
 
     private async Task ListAsync(
-        string? topic, string[] states, string[] types, bool withLag, CancellationToken cancellationToken)
+        string? topic, string[] states, string[] types, bool withLag, UnusedNames? unused, CancellationToken token)
     {
-        var groups = await _admin.ListGroupsAsync(states, types, cancellationToken);
+        var groups = await (unused?.GroupsAsync(states, types, token) ?? _admin.ListGroupsAsync(states, types, token));
         if (topic is not null)
         {
-            groups = await new TopicReaders(client, output, topic).AmongAsync(groups, cancellationToken);
+            groups = await new TopicReaders(client, output, topic).AmongAsync(groups, token);
         }
 
         // A terminal shows the lag unasked, so a missing ACL for a group's offsets is no failure there.
         var reader = withLag ? this : new GroupCommands(client, new(TextWriter.Null, TextWriter.Null, json: true));
         withLag |= output.Columns is not null;
         string[] headings = ["GROUP", "TYPE", "STATE", "PROTOCOL"];
-        var table = new TextTable(withLag ? [.. headings, "LAG"] : headings);
-        var lags = withLag ? await reader.LagsAsync(groups, topic, cancellationToken) : [];
+        headings = withLag ? [.. headings, "LAG"] : headings;
+        var table = new TextTable(unused is null ? headings : [.. headings, UnusedNames.Heading]);
+        var lags = withLag ? await reader.LagsAsync(groups, topic, token) : [];
         foreach (var group in groups)
         {
             var lagText = lags.GetValueOrDefault(group.GroupId) is { } lag ? ValueText.Number(lag) : null;
             string?[] cells = [group.GroupId, group.GroupType, group.GroupState, group.ProtocolType];
-            table.Add(withLag ? [.. cells, lagText] : cells);
+            cells = withLag ? [.. cells, lagText] : cells;
+            table.Add(unused is null ? cells : [.. cells, unused.TextOf(group.GroupId)]);
         }
 
         output.Table(table);
-        output.Document(json => json.WriteObjects("groups", groups, group =>
+        output.Document(json =>
         {
-            WriteJson(json, group);
-            if (withLag)
+            json.WriteObjects("groups", groups, group =>
             {
-                json.WriteNumberOrNull("totalLag", lags.GetValueOrDefault(group.GroupId));
-            }
-        }));
+                WriteJson(json, group);
+                if (withLag)
+                {
+                    json.WriteNumberOrNull("totalLag", lags.GetValueOrDefault(group.GroupId));
+                }
+
+                unused?.Write(json, group.GroupId);
+            });
+            unused?.WriteUndetermined(json);
+        });
     }
 
     private async Task DescribeAsync(string[] names, bool onlyMembers, CancellationToken cancellationToken) =>

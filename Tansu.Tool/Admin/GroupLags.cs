@@ -7,6 +7,9 @@ namespace Tansu.Tool.Admin;
 /// <summary>Completes the offsets of groups: with partitions that have no commit, with ends, and with times.</summary>
 internal sealed class GroupLags(KafkaClient client)
 {
+    /// <summary>A small broker has no memory for more times, and would close the connection.</summary>
+    private const int MaxTimedPartitions = 100_000;
+
     private readonly KafkaAdmin _admin = new(client);
     private bool _lacksTimes;
 
@@ -64,7 +67,7 @@ internal sealed class GroupLags(KafkaClient client)
     /// <summary>Adds the lags in time and the times of the commits, if the broker is one that tells them.</summary>
     public async Task<GroupOffset[]> WithTimesAsync(string group, GroupOffset[] offsets, CancellationToken token)
     {
-        if (_lacksTimes || offsets.Length == 0)
+        if (_lacksTimes || offsets.Length is 0 or > MaxTimedPartitions)
         {
             return offsets;
         }

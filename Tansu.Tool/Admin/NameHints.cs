@@ -9,7 +9,7 @@ internal static class NameHints
 {
     /// <summary>Suggests a topic.</summary>
     public static Task<string> ForTopicAsync(KafkaClient client, string typed, CancellationToken cancellationToken) =>
-        HintAsync(typed, client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken), metadata => metadata.Topics.Keys);
+        HintAsync(typed, client.RetryAsync(client.OutlineAsync, cancellationToken), outline => outline.TopicNames);
 
     /// <summary>Suggests a group.</summary>
     public static Task<string> ForGroupAsync(KafkaClient client, string typed, CancellationToken cancellationToken) =>
@@ -22,7 +22,7 @@ internal static class NameHints
     {
         var names = task.ofGroups
             ? (await new KafkaAdmin(client).ListGroupsAsync([], [], cancellationToken)).Select(static group => group.GroupId)
-            : (await client.MetadataAsync(null, cancellationToken)).Topics.Keys;
+            : (await client.OutlineAsync(cancellationToken)).TopicNames;
         foreach (var name in names.Order(StringComparer.Ordinal))
         {
             // Any client can name a group. The shell inserts a name unquoted, so it must not be a command or flag.

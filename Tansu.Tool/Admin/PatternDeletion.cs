@@ -1,53 +1,115 @@
 using Tansu.Client;
+using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Tool.Terminal;
 using static Tansu.Tool.Terminal.ValueText;
 
 namespace Tansu.Tool.Admin;
 
-/// <summary>Runs `tansu topic delete` with patterns. It deletes exactly the topics that its question lists.</summary>
-internal sealed class PatternDeletion(KafkaClient client, CommandOutput output, Confirmation confirmation)
+/// <summary>Deletes topics or groups by patterns. It deletes exactly the names that its question lists.</summary>
+/// <param name="client">The cluster.</param>
+/// <param name="output">Gets the result.</param>
+/// <param name="confirmation">Asks the user.</param>
+/// <param name="planAsync">Finds out whether a deletion by exact names can be undone.</param>
+internal sealed class PatternDeletion(
+    KafkaClient client, CommandOutput output, Confirmation confirmation, Func<ClientTask, Task<ChangePlan?>> planAsync)
 {
-    /// <summary>Finds the topics, asks, and deletes them.</summary>
-    /// <param name="task">The patterns, and any exact names.</param>
-    /// <param name="planAsync">Finds out whether the deletion of these topics can be undone.</param>
-    /// <param name="cancellationToken">Cancels the operation.</param>
+    private readonly KafkaAdmin _admin = new(client);
+
+    /// <summary>Finds the names, asks, and deletes them. Returns false if the task is no deletion by pattern.</summary>
     /// <exception cref="KafkaClientException">No broker responds.</exception>
-    public async Task RunAsync(
-        TopicTask.DeleteTopics task, Func<string[], Task<ChangePlan>> planAsync, CancellationToken cancellationToken)
+    public async Task<bool> TryRunAsync(ClientTask task, CancellationToken token) => task switch
     {
-        var names = await FindAsync(task, cancellationToken);
-        if (names.Length == 0)
+        ClientTask.OnTopics { Item: TopicTask.DeleteTopics delete } =>
+            Array.Exists(delete.topics, IsPattern) && await DeleteTopicsAsync(delete, token),
+        ClientTask.OnGroups { Item: GroupTask.DeleteGroups delete } =>
+            Array.Exists(delete.groups, IsPattern) && await DeleteGroupsAsync(delete.groups, token),
+        _ => false,
+    };
+
+    private async Task<bool> DeleteTopicsAsync(TopicTask.DeleteTopics task, CancellationToken token)
+    {
+        var outline = await client.RetryAsync(client.OutlineAsync, token);
+        string[] ordinary = [.. outline.Topics.Where(static one => !one.IsInternal).Select(static one => one.Name)];
+        var names = Expand("topic", task.topics, IsPattern, ordinary, mayMatchNothing: task.ifExists);
+        var exact = TopicTask.NewDeleteTopics(names, task.ifExists);
+        if (await AgreesAsync("topic", names, ClientTask.NewOnTopics(exact), token))
         {
-            Report.Write(output, "topic", [], "deleted");
-        }
-        else if (await confirmation.RequireAsync(PlanAsync, cancellationToken))
-        {
-            var exact = TopicTask.NewDeleteTopics(names, task.ifExists);
-            await new TopicCommands(client, output).RunAsync(exact, cancellationToken);
+            await new TopicCommands(client, output).RunAsync(exact, token);
         }
 
-        async Task<ChangePlan> PlanAsync() => await planAsync(names) with
-        {
-            Action = $"delete {(names.Length == 1 ? "1 topic" : $"{names.Length} topics")}: {string.Join(", ", names)}",
-        };
+        return true;
     }
 
-    private async Task<string[]> FindAsync(TopicTask.DeleteTopics task, CancellationToken cancellationToken)
+    /// <summary>A group's name may have `*` and `?`, and then means only that group.</summary>
+    private async Task<bool> DeleteGroupsAsync(string[] typed, CancellationToken token)
     {
-        var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken);
-        string[] ordinary = [.. metadata.Topics.Keys.Where(name => !metadata.Topics[name].IsInternal)];
-        var names = new SortedSet<string>(StringComparer.Ordinal);
-        foreach (var typed in task.topics)
+        var patterns = new HashSet<string>();
+        foreach (var name in typed.Where(IsPattern))
         {
-            var found = IsPattern(typed) ? Array.FindAll(ordinary, name => Fits(typed, name)) : [typed];
-            names.UnionWith(found);
-            if (found.Length == 0 && !task.ifExists)
+            if (!await ExistsAsync(name, token))
             {
-                output.Fail($"no topic matches {ShellWord(typed)}");
+                patterns.Add(name);
+            }
+        }
+
+        var listed = patterns.Count == 0 ? [] : await _admin.ListGroupsAsync([], [], token);
+        var all = Array.ConvertAll(listed, static group => group.GroupId);
+        patterns.ExceptWith(all);
+        if (!patterns.Any(pattern => Array.Exists(all, name => Fits(pattern, name))))
+        {
+            // Such names get the error of a missing group.
+            return false;
+        }
+
+        var names = Expand("group", typed, patterns.Contains, all, mayMatchNothing: false);
+        var exact = GroupTask.NewDeleteGroups(names);
+        if (await AgreesAsync("group", names, ClientTask.NewOnGroups(exact), token))
+        {
+            await new GroupCommands(client, output).RunAsync(exact, token);
+        }
+
+        return true;
+    }
+
+    private async Task<bool> ExistsAsync(string group, CancellationToken token)
+    {
+        try
+        {
+            await _admin.DescribeGroupAsync(group, token);
+            return true;
+        }
+        catch (KafkaClientException failure) when (
+            failure.Code is ErrorCode.GroupIdNotFound or ErrorCode.GroupAuthorizationFailed)
+        {
+            return false;
+        }
+    }
+
+    private string[] Expand(
+        string kind, string[] typed, Predicate<string> isPattern, string[] all, bool mayMatchNothing)
+    {
+        var names = new SortedSet<string>(StringComparer.Ordinal);
+        foreach (var text in typed)
+        {
+            var found = isPattern(text) ? Array.FindAll(all, name => Fits(text, name)) : [text];
+            names.UnionWith(found);
+            if (found.Length == 0 && !mayMatchNothing)
+            {
+                output.Fail($"no {kind} matches {ShellWord(text)}");
             }
         }
 
         return [.. names];
+    }
+
+    private async Task<bool> AgreesAsync(string kind, string[] names, ClientTask exact, CancellationToken token)
+    {
+        return names.Length == 0 || await confirmation.RequireAsync(PlanAsync, token);
+
+        async Task<ChangePlan> PlanAsync() => (await planAsync(exact))! with
+        {
+            Action = $"delete {names.Length} {kind}{(names.Length == 1 ? "" : "s")}: {string.Join(", ", names)}",
+        };
     }
 }

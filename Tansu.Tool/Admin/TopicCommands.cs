@@ -15,8 +15,16 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
 {
     private readonly KafkaAdmin _admin = new(client);
 
-    /// <summary>Whether a list includes each topic's retention and cleanup policy.</summary>
-    public bool ListsCleanup { get; init; } = true;
+    /// <summary>Writes a listed topic for programs, as the properties of a JSON object.</summary>
+    public static void WriteJson(Utf8JsonWriter json, TopicOutline topic, long? bytes)
+    {
+        json.WriteString("name", topic.Name);
+        json.WriteString("id", IdOf(topic.Id));
+        json.WriteNumber("partitions", topic.Partitions);
+        json.WriteNumber("replicationFactor", topic.Replicas);
+        json.WriteBoolean("internal", topic.IsInternal);
+        json.WriteNumberOrNull("bytes", bytes);
+    }
 
     /// <summary>Writes a topic's cleanup settings, or nulls if they are unknown.</summary>
     public static void WriteCleanup(Utf8JsonWriter json, TopicCleanup? cleanup)
@@ -35,7 +43,9 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
         TopicTask.AlterTopics alter => AlterAsync(alter.topics, alter.partitions, alter.configs, cancellationToken),
         TopicTask.DeleteTopics delete => DeleteAsync(delete.topics, delete.ifExists, cancellationToken),
         TopicTask.DeleteRecordsBefore delete => new RecordDeletion(client, output).RunAsync(delete, cancellationToken),
-        TopicTask.ListTopics list => ListAsync(list.patterns, cancellationToken),
+        TopicTask.ListTopics list => ListAsync(list.patterns, unused: null, cancellationToken),
+        TopicTask.ListUnusedTopics list =>
+            ListAsync(list.patterns, new(client, output, list.idleMs), cancellationToken),
         _ => throw new ArgumentOutOfRangeException(nameof(task)),
     };
 
@@ -81,43 +91,44 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
         Report.Write(output, "topic", outcomes, "altered");
     }
 
-    private async Task ListAsync(string[] patterns, CancellationToken cancellationToken)
+    private async Task ListAsync(string[] patterns, UnusedNames? unused, CancellationToken cancellationToken)
     {
-        var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), cancellationToken);
-        MetadataTopic[] topics = [.. metadata.Topics.Values.Where(topic => patterns.Length == 0 || Array.Exists(patterns, pattern => Fits(pattern, topic.Name)))];
-        var sizes = topics.Length == 0 ? [] : await _admin.TopicBytesAsync(metadata, cancellationToken);
-        long? BytesOf(MetadataTopic topic) => sizes.TryGetValue(topic.Name ?? "", out var bytes) ? bytes : null;
-        Array.Sort(topics, (one, other) => string.CompareOrdinal(one.Name, other.Name));
-        var names = topics.Select(static topic => topic.Name ?? "");
-        var cleanups = ListsCleanup ? await _admin.CleanupsAsync(names, cancellationToken) : [];
-        TopicCleanup? CleanupOf(MetadataTopic topic) => cleanups.GetValueOrDefault(topic.Name ?? "");
-        var table = new TextTable("TOPIC", "PARTITIONS", "REPLICAS", "ID", "SIZE", "RETENTION", "CLEANUP");
-        foreach (var topic in topics)
+        var outline = await client.RetryAsync(client.OutlineAsync, cancellationToken);
+        var topics = Array.FindAll(
+            outline.Topics, topic => patterns.Length == 0 || Array.Exists(patterns, one => Fits(one, topic.Name)));
+        topics = unused is null ? topics : await unused.AmongAsync(topics, cancellationToken);
+        var sizes = topics.Length == 0 ? [] : await _admin.TopicBytesAsync(outline, topics, cancellationToken);
+        long? BytesOf(TopicOutline topic) => sizes.TryGetValue(topic.Name, out var bytes) ? bytes : null;
+        var cleanups = await _admin.CleanupsAsync(topics.Select(static topic => topic.Name), cancellationToken);
+        string[] headings = ["TOPIC", "PARTITIONS", "REPLICAS", "ID", "SIZE", "RETENTION", "CLEANUP"];
+        var table = new TextTable(unused is null ? headings : [.. headings, UnusedNames.Heading]);
+        foreach (var topic in output.IsJson ? [] : topics)
         {
-            table.Add(
+            var cleanup = cleanups.GetValueOrDefault(topic.Name);
+            string?[] cells =
+            [
                 topic.Name,
-                Number(topic.Partitions.Length),
-                Number(ReplicasOf(topic)),
-                IdOf(topic.TopicId),
+                Number(topic.Partitions),
+                Number(topic.Replicas),
+                IdOf(topic.Id),
                 SizeOf(BytesOf(topic)),
-                RetentionOf(CleanupOf(topic)),
-                CleanupOf(topic)?.Policy);
+                RetentionOf(cleanup),
+                cleanup?.Policy,
+            ];
+            table.Add(unused is null ? cells : [.. cells, unused.TextOf(topic.Name)]);
         }
 
         output.Table(table);
-        output.Document(json => json.WriteObjects("topics", topics, topic =>
+        output.Document(json =>
         {
-            json.WriteString("name", topic.Name);
-            json.WriteString("id", IdOf(topic.TopicId));
-            json.WriteNumber("partitions", topic.Partitions.Length);
-            json.WriteNumber("replicationFactor", ReplicasOf(topic));
-            json.WriteBoolean("internal", topic.IsInternal);
-            json.WriteNumberOrNull("bytes", BytesOf(topic));
-            if (ListsCleanup)
+            json.WriteObjects("topics", topics, topic =>
             {
-                WriteCleanup(json, CleanupOf(topic));
-            }
-        }));
+                WriteJson(json, topic, BytesOf(topic));
+                WriteCleanup(json, cleanups.GetValueOrDefault(topic.Name));
+                unused?.Write(json, topic.Name);
+            });
+            unused?.WriteUndetermined(json);
+        });
     }
 
     /// <summary>Describes the limits that apply. Without the <c>delete</c> policy, none does.</summary>

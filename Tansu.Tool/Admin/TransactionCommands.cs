@@ -20,9 +20,12 @@ internal sealed class TransactionCommands(KafkaClient client, CommandOutput outp
         _ => throw new ArgumentOutOfRangeException(nameof(task)),
     };
 
-    private async Task ListAsync(string[] states, CancellationToken cancellationToken)
+    private async Task ListAsync(string[] states, CancellationToken cancellationToken) =>
+        Write(await _admin.ListTransactionsAsync(states, cancellationToken));
+
+    /// <summary>Lists transactional ids.</summary>
+    public void Write(DescribedTransaction[] transactions)
     {
-        var transactions = await _admin.ListTransactionsAsync(states, cancellationToken);
         var table = new TextTable("TRANSACTIONAL ID", "STATE", "PRODUCER", "EPOCH", "OPEN FOR", "PARTITIONS");
         foreach (var transaction in transactions)
         {

@@ -5,6 +5,7 @@ using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Tool.Connecting;
 using Tansu.Tool.Terminal;
+using User = Tansu.Codec.Messages.DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult;
 
 namespace Tansu.Tool.Admin;
 
@@ -30,14 +31,14 @@ internal sealed class UserCommands(KafkaClient client, CommandOutput output)
                 Report.Write(output, "user", await _admin.DeleteUsersAsync(delete.names, cancellationToken), "deleted");
                 break;
             default:
-                await ListAsync(cancellationToken);
+                Write(await _admin.DescribeUsersAsync([], cancellationToken));
                 break;
         }
     }
 
-    private async Task ListAsync(CancellationToken cancellationToken)
+    /// <summary>Lists users by name.</summary>
+    public void Write(User[] users)
     {
-        var users = await _admin.DescribeUsersAsync([], cancellationToken);
         Array.Sort(users, static (one, other) => string.CompareOrdinal(one.User, other.User));
         var table = new TextTable("USER", "MECHANISM", "ITERATIONS");
         foreach (var user in users)

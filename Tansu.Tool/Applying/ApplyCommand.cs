@@ -18,7 +18,8 @@ internal sealed class ApplyCommand(KafkaClient client, CommandOutput output, Can
     /// <exception cref="ClusterFileException">The file is invalid.</exception>
     public async Task RunAsync(string path, bool execute)
     {
-        var file = ClusterFile.Read("apply", path);
+        // The export of a full cluster is larger than other files.
+        var file = ClusterFile.Read("apply", path, maxBytes: 512 << 20);
         var inherited = new List<(string Topic, string Config)>();
         var actual = await ReadAsync(file.Spec, inherited);
         var plan = Provisioning.plan(actual, file.Spec);

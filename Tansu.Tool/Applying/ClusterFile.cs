@@ -60,12 +60,12 @@ internal sealed class ClusterFile
 
     /// <summary>Reads the file that a flag or command names.</summary>
     /// <exception cref="ClusterFileException">The file is unreadable or invalid.</exception>
-    public static ClusterFile Read(string setting, string path)
+    public static ClusterFile Read(string setting, string path, int maxBytes = CertificateFiles.MostBytes)
     {
         try
         {
             // A failed export leaves an empty file, which must not pass for a cluster without differences.
-            var text = CertificateFiles.ReadText(setting, path);
+            var text = CertificateFiles.ReadText(setting, path, maxBytes);
             return string.IsNullOrWhiteSpace(text)
                 ? throw new ClusterFileException($"{path} is empty; to declare nothing, write 'topics: []'")
                 : new(path, text);

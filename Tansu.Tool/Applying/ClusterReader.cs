@@ -19,10 +19,11 @@ internal sealed class ClusterReader(KafkaClient client, CancellationToken token)
     /// <summary>Reads the chosen topics with the chosen configs, ordered by name and without internal ones.</summary>
     public async Task<TopicSpec[]> TopicsAsync(Func<string, bool> isChosen, Func<string, Config, bool> keepsConfig)
     {
-        var metadata = await client.RetryAsync(attempt => client.MetadataAsync(null, attempt), token);
-        var names = metadata.Topics.Keys.Where(name => !metadata.Topics[name].IsInternal && isChosen(name));
+        var chosen = (await client.RetryAsync(client.OutlineAsync, token)).Topics
+            .Where(topic => !topic.IsInternal && isChosen(topic.Name))
+            .ToDictionary(static topic => topic.Name);
         var topics = new List<TopicSpec>();
-        foreach (var some in names.Chunk(TopicsPerRequest))
+        foreach (var some in chosen.Keys.Chunk(TopicsPerRequest))
         {
             var request = new DescribeConfigsRequest
             {
@@ -37,12 +38,11 @@ internal sealed class ClusterReader(KafkaClient client, CancellationToken token)
                 client.AnyAsync, request, static one => KafkaError.First(one.Results, ErrorOf), token);
             foreach (var result in response.Results.Where(static one => one.ErrorCode == ErrorCode.None))
             {
-                var partitions = metadata.Topics[result.ResourceName].Partitions;
+                var topic = chosen[result.ResourceName];
                 var configs = result.Configs
                     .Where(config => config.Value is not null && keepsConfig(result.ResourceName, config))
                     .Select(static config => Tuple.Create(config.Name, config.Value!));
-                var replicas = partitions.FirstOrDefault()?.ReplicaNodes.Length ?? 1;
-                topics.Add(new(result.ResourceName, partitions.Length, replicas, MapModule.OfSeq(configs)));
+                topics.Add(new(topic.Name, topic.Partitions, Math.Max(1, topic.Replicas), MapModule.OfSeq(configs)));
             }
         }
 

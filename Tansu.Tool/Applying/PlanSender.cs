@@ -50,7 +50,7 @@ internal sealed class PlanSender(
 
         await SetLimitsAsync(limitsFirst ? [] : plan.ChangedLimits);
 
-        // ACLs come last and in one request, since they may take away this client's own access.
+        // ACLs come last and together, since they may take away this client's own access.
         if (!validateOnly && !output.HasFailed)
         {
             var acls = Array.ConvertAll(plan.Missing.AclSpecs, ClientValues.ToBinding);

@@ -9,12 +9,14 @@ namespace Tansu.Tool.Connecting;
 /// <summary>Reads the certificates, keys and other files that settings specify.</summary>
 internal static class CertificateFiles
 {
-    private const int MostBytes = 16 * 1024 * 1024;
+    /// <summary>The usual limit of a file's size.</summary>
+    public const int MostBytes = 16 * 1024 * 1024;
 
     /// <summary>Reads a file.</summary>
     /// <param name="setting">The setting that names the file, for messages.</param>
     /// <param name="path">The file.</param>
-    public static byte[] Read(string setting, string path)
+    /// <param name="maxBytes">The limit of its size.</param>
+    public static byte[] Read(string setting, string path, int maxBytes = MostBytes)
     {
         try
         {
@@ -25,9 +27,9 @@ internal static class CertificateFiles
             for (int read; (read = file.Read(buffer)) > 0;)
             {
                 bytes.Write(buffer, 0, read);
-                if (bytes.Length > MostBytes)
+                if (bytes.Length > maxBytes)
                 {
-                    throw ClientProtection.Refuse($"{setting}: {path} has more than {MostBytes} bytes");
+                    throw ClientProtection.Refuse($"{setting}: {path} has more than {maxBytes} bytes");
                 }
             }
 
@@ -43,9 +45,10 @@ internal static class CertificateFiles
     /// <summary>Reads a text file of which each letter counts, such as a token or a schema.</summary>
     /// <param name="setting">The setting that names the file, for messages.</param>
     /// <param name="path">The file.</param>
-    public static string ReadText(string setting, string path)
+    /// <param name="maxBytes">The limit of its size.</param>
+    public static string ReadText(string setting, string path, int maxBytes = MostBytes)
     {
-        var text = TextFiles.Decode(Read(setting, path));
+        var text = TextFiles.Decode(Read(setting, path, maxBytes));
         return TextFiles.IsExact(text) ? text : throw ClientProtection.Refuse($"{setting}: {path} {TextFiles.Inexact}");
     }
 

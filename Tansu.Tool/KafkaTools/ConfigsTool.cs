@@ -95,8 +95,8 @@ internal sealed class ConfigsTool(string[] arguments, ToolContext context)
 
     private async Task DescribeAsync(KafkaClient client)
     {
-        var metadata = await client.RetryAsync(token => client.MetadataAsync(null, token), context.Stop);
-        var all = Type == "topics" ? metadata.Topics.Keys : metadata.Nodes.Keys.Select(static id => $"{id}");
+        var outline = await client.RetryAsync(client.OutlineAsync, context.Stop);
+        var all = Type == "topics" ? outline.TopicNames : outline.Brokers.Nodes.Keys.Select(static id => $"{id}");
         var reads = client.PipelineAsync(
             Name is { } given ? [given] : all.Order(StringComparer.Ordinal).ToArray(),
             name => new KafkaAdmin(client).DescribeConfigsAsync(Resource, name, context.Stop));

@@ -4,6 +4,7 @@ using Tansu.Broker.Requests;
 using Tansu.Broker.Settings;
 using Tansu.Client;
 using Tansu.Client.Operations;
+using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.CommandLine;
 using Tansu.Engine;
@@ -54,28 +55,40 @@ internal sealed class ClusterCalls(
                 Rejoining = rejoining,
                 OnCommitted = audit.RecordResetAsync,
             }.RunAsync([request.Required("group")], ScopeOf(request), TargetOf(request), token);
-        async Task ListTopicsAsync(KafkaClient client, CancellationToken token)
+        var lists = new ListCalls(request, answer, connection, maxBytes);
+        async Task ListUsersAsync(KafkaClient client, CancellationToken token)
         {
-            await new TopicCommands(client, answer.AsOutput()) { ListsCleanup = false }
-                .RunAsync(TopicTask.NewListTopics([]), token);
-            if (request.Parameter("records") == "true")
-            {
-                await topics.WriteCountsAsync(answer.Json);
-                topics.WriteCleanups(answer.Json);
-            }
+            await directory.CatchUpCatalogAsync();
+            await lists.WriteUsersAsync(client, cluster.Catalog.Security, token);
+        }
+
+        async Task ListAclsAsync(KafkaClient client, CancellationToken token)
+        {
+            await directory.CatchUpCatalogAsync();
+            var context = new RequestContext(connection.User, 0, 0, null);
+            var isAllowed = authorizer.Allows(context, Operation.Describe, Domain.ResourceType.Cluster, name: null);
+            KafkaError.ThrowIf(isAllowed ? ErrorCode.None : ErrorCode.ClusterAuthorizationFailed);
+            lists.WriteAcls(client, cluster.Catalog.Security);
         }
 
         return (request.Method, request.Path) switch
         {
-            ("GET", "/api/topics") => ListTopicsAsync,
+            ("GET", "/api/topics") => (_, token) => lists.WriteTopicsAsync(topics, token),
+            ("GET", "/api/groups") => (_, token) => lists.WriteGroupsAsync(token),
+            ("GET", "/api/group") => (client, token) =>
+                new GroupCall(cluster, authorizer, connection.User, answer)
+                    .WriteAsync(client, request.Required("group"), token),
+            ("GET", "/api/lags") => (_, token) => lists.WriteLagsAsync(delays, token),
+            ("GET", "/api/transactions") => lists.WriteTransactionsAsync,
+            ("GET", "/api/users") => ListUsersAsync,
+            ("GET", "/api/acls") => ListAclsAsync,
             ("GET", "/api/configs") when request.Parameter("group") is null => (client, token) =>
                 new ConfigCommands(client, answer.AsOutput()) { Unlisted = OwnTopicDefaults() }
                     .RunAsync(AllConfigsOf(ConfigOwner.NewOfTopic(request.Required("topic"))), token),
             ("GET", "/api/dead-letters") => (_, token) =>
                 topics.WriteDeadLettersAsync(request.Required("topic"), answer.Json, token),
             ("GET", "/api/config-plan") => (_, token) => topics.WritePlanAsync(request, answer.Json, token),
-            ("GET", "/api/offsets") => (client, token) => WriteOffsetsAsync(client, request, answer.Json, token),
-            ("GET", "/api/lags") => (client, token) => WriteLagsAsync(client, request, answer.Json, connection, token),
+            ("GET", "/api/offsets") => (_, token) => WriteOffsetsAsync(connection, request, answer.Json, token),
             ("GET", "/api/records") => Pieces().ReadOneAsync,
             ("GET", "/api/pieces") => Pieces().ReadManyAsync,
             ("GET", "/api/download") => Pieces().DownloadAsync,
@@ -153,22 +166,34 @@ internal sealed class ClusterCalls(
                     [Topic()], new NewTopicSettings(Partitions(), -1, ConfigsOf(request), [], false))),
             ("PATCH", "/api/topics") => ClientTask.NewOnTopics(
                 TopicTask.NewAlterTopics([Topic()], Partitions(), ConfigsOf(request))),
-            ("DELETE", "/api/topics") => ClientTask.NewOnTopics(TopicTask.NewDeleteTopics([Topic()], false)),
+            ("DELETE", "/api/topics") => ClientTask.NewOnTopics(TopicTask.NewDeleteTopics(
+                request.Parameter("topic") is null && request.Body.Length > 0 ? NamesOf(request) : [Topic()], false)),
             ("GET", "/api/configs") => ClientTask.NewOnConfigs(AllConfigsOf(ConfigOwner.NewOfGroup(Group()))),
             ("PATCH", "/api/configs") => ClientTask.NewOnConfigs(
                 ConfigTask.NewSetConfigs(ConfigOwner.NewOfGroup(Group()), ConfigsOf(request))),
-            ("GET", "/api/groups") => ClientTask.NewOnGroups(GroupTask.NewListGroups([], [], request.Parameter("lag") == "true")),
-            ("GET", "/api/group") => ClientTask.NewOnGroups(GroupTask.NewDescribeGroups([Group()], false)),
+            ("DELETE", "/api/groups") => ClientTask.NewOnGroups(GroupTask.NewDeleteGroups(NamesOf(request))),
             ("DELETE", "/api/group") => ClientTask.NewOnGroups(GroupTask.NewDeleteGroups([Group()])),
             ("POST", "/api/empty") => ClientTask.NewOnTopics(
                 TopicTask.NewDeleteRecordsBefore([new TopicScope(Topic(), [])], ResetTarget.ToLatest, true)),
-            ("GET", "/api/transactions") => ClientTask.NewOnTransactions(TransactionTask.NewListTransactionalIds([])),
-            ("GET", "/api/users") => ClientTask.NewOnUsers(UserTask.ListUsers),
             ("DELETE", "/api/users") => ClientTask.NewOnUsers(UserTask.NewDeleteUsers([request.Required("user")])),
             ("GET", "/api/quotas") => ClientTask.NewOnQuotas(QuotaTask.NewListQuotas([])),
-            ("GET", "/api/acls") => ClientTask.NewOnAcls(AclTask.NewListAcls(new AclChoice([], [], [], false, false))),
             _ => throw ConsoleException.NotFound(),
         };
+    }
+
+    /// <summary>Reads a body that is a JSON array of exact names.</summary>
+    private static string[] NamesOf(HttpRequest request)
+    {
+        try
+        {
+            using var document = JsonDocument.Parse(request.Body);
+            var names = document.RootElement.EnumerateArray();
+            return [.. names.Select(static name => name.GetString() ?? throw new JsonException()).Distinct()];
+        }
+        catch (Exception malformed) when (malformed is JsonException or InvalidOperationException)
+        {
+            throw new FormatException("the body must be a JSON array of names", malformed);
+        }
     }
 
     private static SurveyTask SurveyOf(HttpRequest request)
@@ -218,50 +243,28 @@ internal sealed class ClusterCalls(
            select new ConfigChange(one.Name, one.Text is null ? null : Units.configValue(one.Name, one.Text)),
     ];
 
-    private async Task WriteLagsAsync(
-        KafkaClient client,
-        HttpRequest request,
-        Utf8JsonWriter json,
-        LocalConnection connection,
-        CancellationToken cancellationToken)
-    {
-        var (topic, after) = (request.Parameter("topic"), request.Parameter("after"));
-        var count = (int)request.Number("count", 1, int.MaxValue, fallback: int.MaxValue);
-        var listed = Array.FindAll(
-            await new KafkaAdmin(client).ListGroupsAsync([], [], cancellationToken),
-            group => string.CompareOrdinal(group.GroupId, after) > 0);
-        var groups = listed[..Math.Min(count, listed.Length)];
-
-        // A user may be allowed to list groups, but not to see the offsets of each. Their lags stay null.
-        var silent = new CommandOutput(TextWriter.Null, TextWriter.Null, json: true);
-        var lags = await new GroupCommands(client, silent).LagsAsync(groups, topic, cancellationToken);
-        var times = await delays.MeasureAsync(lags, topic, connection.User);
-        json.WriteObjects("groups", groups.Where(group => topic is null || lags.ContainsKey(group.GroupId)), group =>
-        {
-            GroupCommands.WriteJson(json, group);
-            json.WriteNumberOrNull("totalLag", lags.GetValueOrDefault(group.GroupId));
-            (times.GetValueOrDefault(group.GroupId) ?? new(group.GroupId, null, 0, HasMembers: false)).Write(json);
-        });
-        json.WriteString("next", groups.Length < listed.Length ? groups[^1].GroupId : null);
-    }
-
     // `tansu topic describe` has offsets too, but needs a permission that consumers usually lack.
-    private static async Task WriteOffsetsAsync(KafkaClient client, HttpRequest request, Utf8JsonWriter json, CancellationToken cancellationToken)
+    private static async Task WriteOffsetsAsync(
+        LocalConnection connection, HttpRequest request, Utf8JsonWriter json, CancellationToken token)
     {
+        var client = connection.Client;
         var lookup = new PositionLookup(client);
         var timeMs = request.Number("time", 0, long.MaxValue, fallback: -1);
         var topic = request.Required("topic");
-        var partitions = await lookup.PartitionsOfAsync([new TopicScope(topic, [])], cancellationToken);
-        var earliest = await lookup.OffsetsAsync(partitions, timeMs < 0 ? KafkaAdmin.Earliest : timeMs, cancellationToken);
-        var latest = await lookup.OffsetsAsync(partitions, KafkaAdmin.Latest, cancellationToken);
+
+        // Only the numbers of each reply are kept, so that the widest topic fits into the console's limit.
+        var partitions = await connection.RunApartAsync(() => lookup.PartitionsOfAsync([new(topic, [])], token));
+        var earliest = await connection.RunApartAsync(
+            () => lookup.OffsetsAsync(partitions, timeMs < 0 ? KafkaAdmin.Earliest : timeMs, token));
+        var latest = await connection.RunApartAsync(() => lookup.OffsetsAsync(partitions, KafkaAdmin.Latest, token));
 
         // Ask for the ends first, so that records which arrive in between do not count as held back.
-        var stable = await StartPositions.LookUpAsync(
-            new(client) { IsReadCommitted = true }, [.. partitions], KafkaAdmin.Latest, cancellationToken);
+        var stable = await connection.RunApartAsync(() => StartPositions.LookUpAsync(
+            new(client) { IsReadCommitted = true }, [.. partitions], KafkaAdmin.Latest, token));
         var only = request.Number("heldIn", 0, int.MaxValue, fallback: -1);
         var held = partitions.Where(
             one => stable[one] < latest[one] && (only < 0 || one.Partition == only)).ToHashSet();
-        var owners = held.Count == 0 ? [] : await HeldBackRecords.OwnersAsync(client, held, cancellationToken);
+        var owners = held.Count == 0 ? [] : await HeldBackRecords.OwnersAsync(client, held, token);
         json.WriteStrings("heldBy", owners.GetValueOrDefault(topic) ?? []);
         json.WriteObjects("partitions", partitions, partition =>
         {

@@ -29,14 +29,14 @@ internal sealed class ConsoleSite(
     public static HttpRoutes Routes { get; } = new(
         "GET / /console/* /api/session /api/overview /api/warnings /api/tables /api/audit /api/transactions",
         "GET /api/dead-letters /api/config-plan /api/offsets /api/pieces /api/download /api/subjects",
-        "GET /api/groups /api/lags /api/history /api/deleted",
+        "GET /api/lags /api/history /api/deleted",
         "GET POST /api/records /api/resend /api/reset /api/history-length /api/restore",
         "GET POST DELETE /api/users /api/acls",
         "GET POST PATCH DELETE /api/topics",
         "GET POST PATCH /api/subject",
         "GET PATCH /api/quotas /api/configs",
         "GET /api/top /api/cost",
-        "GET DELETE /api/connections /api/group",
+        "GET DELETE /api/connections /api/group /api/groups",
         "POST /api/empty",
         "POST DELETE /api/login");
 

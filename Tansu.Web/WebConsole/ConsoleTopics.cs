@@ -31,30 +31,22 @@ internal sealed class ConsoleTopics(
 
     private readonly RequestContext _context = new(user, 0, 0, null);
 
-    /// <summary>Writes the number of records in each topic that the user may describe.</summary>
-    public async Task WriteCountsAsync(Utf8JsonWriter json)
+    /// <summary>Writes the record counts and the cleanup settings of topics that the user has just listed.</summary>
+    public void WriteDetails(Utf8JsonWriter json, IEnumerable<string> names)
     {
-        // If the store does not answer, the last known counts will do.
-        await directory.CatchUpAsync(TimeSpan.FromSeconds(1), cluster.Shards);
+        Topic[] topics = [.. names.Select(name => directory.Find(name)).OfType<Topic>()];
         json.WriteStartObject("records");
 
         // The offsets of internal topics have vast gaps.
-        var ordinary = directory.All.Where(static topic => !InternalTopics.IsInternal(topic.Name));
-        foreach (var topic in ordinary.Where(topic => Allows(Operation.Describe, topic.Name)))
+        foreach (var topic in topics.Where(static topic => !InternalTopics.IsInternal(topic.Name)))
         {
             json.WriteNumber(topic.Name, CountOf(topic));
         }
 
         json.WriteEndObject();
-    }
 
-    /// <summary>
-    /// Writes the distinct cleanup settings with their topics. The most common comes first and lists no topics, so that
-    /// thousands of them still fit in a response.
-    /// </summary>
-    public void WriteCleanups(Utf8JsonWriter json)
-    {
-        var groups = directory.All.Where(topic => Allows(Operation.Describe, topic.Name))
+        // The most common settings come first and list no topics, which keeps the response small.
+        var groups = topics
             .GroupBy(topic => Allows(Operation.DescribeConfigs, topic.Name) ? CleanupOf(topic) : null)
             .OrderByDescending(static same => same.Count())
             .ToArray();

@@ -40,6 +40,17 @@ internal sealed class JsonAnswer : IDisposable
     /// <summary>Creates an output with which a command of the tool writes into this answer.</summary>
     public CommandOutput AsOutput() => new(TextWriter.Null, _errors, json: true) { Into = Json };
 
+    /// <summary>Doubles the limit for a page of a list, whose rows are counted with less than their length.</summary>
+    public void AllowPage() => _buffer.MaxBytes *= 2;
+
+    /// <summary>Discards the properties so far, so that a shorter answer can replace one that is too large.</summary>
+    public void Restart()
+    {
+        Json.Reset();
+        _buffer.Clear();
+        Json.WriteStartObject();
+    }
+
     /// <summary>Ends the object.</summary>
     public HttpAnswer Finish()
     {
@@ -74,16 +85,21 @@ internal sealed class JsonAnswer : IDisposable
     {
         private readonly ArrayBufferWriter<byte> _bytes = new();
 
+        public int MaxBytes { get; set; } = maxBytes;
+
         public int WrittenCount => _bytes.WrittenCount;
+
+        public void Clear() => _bytes.ResetWrittenCount();
 
         public void Advance(int count) => _bytes.Advance(count);
 
         public Memory<byte> GetMemory(int sizeHint = 0) =>
-            sizeHint <= maxBytes - _bytes.WrittenCount ? _bytes.GetMemory(sizeHint) : throw ConsoleException.TooLarge();
+            sizeHint <= MaxBytes - _bytes.WrittenCount ? _bytes.GetMemory(sizeHint) : throw ConsoleException.TooLarge();
 
         public Span<byte> GetSpan(int sizeHint = 0) => GetMemory(sizeHint).Span;
 
-        public byte[] ToArray() => _bytes.WrittenCount <= maxBytes ? _bytes.WrittenSpan.ToArray() : throw ConsoleException.TooLarge();
+        public byte[] ToArray() =>
+            _bytes.WrittenCount <= MaxBytes ? _bytes.WrittenSpan.ToArray() : throw ConsoleException.TooLarge();
     }
 
     /// <summary>Keeps the first failures or notices of a command, which may report one for each partition.</summary>

@@ -82,6 +82,14 @@ internal sealed class LocalConnection(
         }
     }
 
+    /// <inheritdoc cref="RunApartAsync(Func{Task})"/>
+    public async Task<T> RunApartAsync<T>(Func<Task<T>> work)
+    {
+        Task<T>? running = null;
+        await RunApartAsync(Task () => running = work());
+        return await running!;
+    }
+
     private async Task<OperationAnswer> AnswerAsync(OperationCall call, CancellationToken cancellationToken)
     {
         var context = new RequestContext(user, 0, 0, ClientId)
@@ -98,7 +106,13 @@ internal sealed class LocalConnection(
             context.Use(user.QuotasOf(quotas, ClientId)?.RequestTime, computed.TotalSeconds * 100);
             await WaitAsync(answering);
             var answer = await answering;
-            Count(answer.Report is { } report ? MessageBudget.BytesOf(OperationJson.Write(report)) : 0);
+
+            // The caller has limited the size of a page.
+            if (answer.Report is { } report and not ListPage)
+            {
+                Count(MessageBudget.BytesOf(OperationJson.Write(report)));
+            }
+
             return answer;
         }
         catch (KafkaFormatException refusal)

@@ -119,6 +119,8 @@ let private meanings: (string * ClientTask) list = [
     "topic alter a --config k=", OnTopics(AlterTopics([| "a" |], -1, [| change "k" "" |]))
     "topic delete a b --if-exists", OnTopics(DeleteTopics([| "a"; "b" |], true))
     "topic delete a", OnTopics(DeleteTopics([| "a" |], false))
+    "topic list a --unused 30d", OnTopics(ListUnusedTopics([| "a" |], 2_592_000_000L))
+    "group list --unused 1h --lag", OnGroups(ListUnusedGroups(null, [||], [||], true, 3_600_000L))
     "group list", OnGroups(ListGroups([||], [||], false))
     "group list --state Stable,Empty --state Dead --type consumer",
     OnGroups(ListGroups([| "Stable"; "Empty"; "Dead" |], [| "consumer" |], false))

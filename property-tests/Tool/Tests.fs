@@ -39,6 +39,8 @@ let tests =
             SavedSecrets.tests
             DailyHabits.tests
             Chores.againstBroker
+            LargeLists.tests
+            Unused.tests
             Cats.tests
             Tier.all Resends.tests
             HarmlessResends.tests

@@ -8,7 +8,7 @@ const { undo } = require('./undo');
 const scenes = {
     ...require('./letters'),
     undo, ...require('./scenes'), ...require('./work'), ...require('./figures'), ...require('./screenshots'),
-    ...require('./surveys'), ...require('./incident'), ...require('./remedies'),
+    ...require('./surveys'), ...require('./incident'), ...require('./remedies'), ...require('./cleanup'),
 };
 
 async function visit(scene, url, bootstrap) {

@@ -1,5 +1,5 @@
 // Shows and changes users, ACLs and quotas.
-import { change, get } from './api.js';
+import { change, getAll } from './api.js';
 import {
     agree, ask, badge, button, card, check, choice, element, field, note, reveal, rowButton, title,
 } from './elements.js';
@@ -40,7 +40,7 @@ function setPassword(known, onDone) {
         note(known ? 'The user will be logged out of the console.' : 'The user needs ACLs to do anything.'),
     ], known ? 'Save' : 'Create', async ({ user = known, password, again }) => {
         if (password !== again) throw new Error('the passwords do not match');
-        const taken = known ? [] : (await get('users')).users.map(({ name }) => name);
+        const taken = known ? [] : (await getAll('users')).map(({ name }) => name);
         if (taken.includes(user)) throw new Error('this user already exists');
         await change('POST', 'users', { user }, { password });
         await onDone();
@@ -171,7 +171,7 @@ export function access({ live }) {
         let rows;
         const draw = () => rowsOf(rows, keeping(filter), () => list.refresh());
         const list = live(async () => {
-            rows = (await get(path))[path];
+            rows = await getAll(path);
             return draw();
         });
         redraws.push(() => rows && list.show(draw()));

@@ -46,6 +46,24 @@ async function send(path, parameters, options) {
 
 export const get = (path, parameters = {}, signal) => send(path, parameters, { headers: loginHeaders(), signal });
 
+// Gets all pages of a list. A page that is too large for the broker is requested again with fewer rows.
+export async function getPages(path, parameters = {}, count = 32_768) {
+    const pages = [];
+    for (let after; after !== null;) {
+        try {
+            pages.push(await get(path, { ...parameters, after, count }));
+            after = pages.at(-1).next ?? null;
+        } catch (error) {
+            if (count === 1 || !error.message.includes('too large')) throw error;
+            count = Math.ceil(count / 4);
+        }
+    }
+    return pages;
+}
+
+// Gets all rows of a list that has the name of its path.
+export const getAll = async (path, parameters) => (await getPages(path, parameters)).flatMap(page => page[path]);
+
 // Asks for the token each time, because a restarted broker has a new one.
 export async function change(method, path, parameters, body, headers = loginHeaders()) {
     const { token } = await send('session', {}, { headers });

@@ -1,5 +1,5 @@
 // Shows groups with their members and lag, resets their offsets, and deletes them.
-import { change, get } from './api.js';
+import { change, get, getPages } from './api.js';
 import { chart, plot, Trail } from './charts.js';
 import {
     agree, ask, badge, button, card, choice, element, field, link, note, reveal, rowButton, timeField, title,
@@ -35,24 +35,7 @@ const state = (group, isStalled) => element('span',
 
 const stateText = row => `${row.stalledPartitions > 0 ? 'stalled ' : row.delayed ? 'delayed ' : ''}${row.state}`;
 
-// Makes a function that loads all groups with their lags. Groups with many offsets need several smaller answers.
-function lagLoader(topic) {
-    let count = 8192;
-    return async () => {
-        const all = [];
-        for (let after; after !== null;) {
-            try {
-                const answer = await get('lags', { topic, after, count });
-                all.push(...answer.groups);
-                after = answer.next;
-            } catch (error) {
-                if (count === 1 || !error.message.includes('too large')) throw error;
-                count = Math.ceil(count / 4);
-            }
-        }
-        return all;
-    };
-}
+const lagLoader = topic => async () => (await getPages('lags', { topic }, 8192)).flatMap(page => page.groups);
 
 const groupList = (live, topic, whenEmpty) => filtered(live, lagLoader(topic), (all, keep) =>
     card(null, table(keep(all, row => [row.group, stateText(row)]), none(all, whenEmpty), {
@@ -65,7 +48,7 @@ const groupList = (live, topic, whenEmpty) => filtered(live, lagLoader(topic), (
 
 export function groups({ live }) {
     const [filter, list] = groupList(live, undefined, 'No groups.');
-    return [title('Groups', filter), list];
+    return [title('Groups', filter, button('Clean up', () => (location.hash = address('cleanup-groups')))), list];
 }
 
 // Shows the groups that have committed offsets in a topic, with their lag in that topic.
@@ -192,7 +175,7 @@ export function group({ name, live }) {
     const skipButton = row => rowButton('Skip…', `offset ${row.next} of ${row.topic}:${row.partition}`,
         () => skip(name, row, details.refresh));
     const details = live(async () => {
-        const [described] = (await get('group', { group: name })).groups;
+        const { groups: [described], excerptOf } = await get('group', { group: name });
         const committed = described.offsets.filter(row => row.committed !== null);
         const others = described.offsets.filter(row => row.committed === null).concat(described.otherPartitions);
         const trailed = committed.slice(0, MAX_TRAILS).map(row => [keyOf(row), row.lag]);
@@ -201,6 +184,10 @@ export function group({ name, live }) {
         return [
             element('p.muted', state(described, stalled.length > 0), ' ',
                 [...kindOf(described), described.assignor].filter(Boolean).join(' · ')),
+            excerptOf && element('p.banner.warning',
+                `With ${counted(excerptOf.partitions, 'partition')} and ${counted(excerptOf.members, 'member')}, `,
+                'this group is too large to show in full. These are the partitions with the most lag, and the first ',
+                'members without their assignments. For the rest, run tansu group describe.'),
             described.delayed && described.members.length === 0 && element('p.banner.warning',
                 'Records are waiting, but the group has no members. Check that its consumers run.'),
             ...stallBanners(stalled, skipButton),

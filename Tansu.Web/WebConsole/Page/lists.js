@@ -1,5 +1,5 @@
 // Shows the pages that are only lists: tables in the lake, transactions, and warnings.
-import { get } from './api.js';
+import { get, getAll } from './api.js';
 import { badge, card, copyButton, element, link, note, title } from './elements.js';
 import { bytes, duration, number, partitionsText } from './format.js';
 import { moment } from './moments.js';
@@ -11,7 +11,7 @@ const listPage = (heading, remark, load, whenEmpty, columns) => ({ live }) => {
     return [title(heading, filter), remark && note(remark), list];
 };
 
-const listOf = path => async () => (await get(path))[path];
+const listOf = path => () => getAll(path);
 
 const NO_TABLES = "No tables. Set tansu.lake in a topic's settings to create one.";
 

@@ -2,6 +2,7 @@
 import { access } from './access.js';
 import { get, hasLogin, logIn, logOut, pause, wantsToken } from './api.js';
 import { forgetPointer } from './charts.js';
+import { cleanupGroups, cleanupTopics } from './cleanup.js';
 import { button, element, field, fill, form, note, problem, title } from './elements.js';
 import { sentence, visible } from './format.js';
 import { group, groups, readers } from './groups.js';
@@ -20,8 +21,8 @@ import { partitions, topics } from './topics.js';
 // The pages, by the link in the header under which they stand.
 const SECTIONS = {
     overview: { overview },
-    topics: { topics, records, record, partitions, readers, settings, deleted },
-    groups: { groups, group },
+    topics: { topics, records, record, partitions, readers, settings, deleted, 'cleanup-topics': cleanupTopics },
+    groups: { groups, group, 'cleanup-groups': cleanupGroups },
     top: { top: busiest, connections },
     schemas: { schemas, subject },
     tables: { tables, letters },
@@ -32,6 +33,7 @@ const SECTIONS = {
     cost: { cost },
     warnings: { warnings },
 };
+const TITLES = { history: 'recovery', 'cleanup-topics': 'clean up topics', 'cleanup-groups': 'clean up groups' };
 const main = document.querySelector('main');
 let visit;
 
@@ -69,7 +71,7 @@ function showPage(session) {
     const section = Object.keys(SECTIONS).find(one => Object.hasOwn(SECTIONS[one], wanted));
     const [page, make] = section ? [wanted, SECTIONS[section][wanted]] : ['overview', overview];
     const name = parameters.name ?? '';
-    document.title = `${name ? visible(name) : sentence(page === 'history' ? 'recovery' : page)} · Tansu`;
+    document.title = `${name ? visible(name) : sentence(TITLES[page] ?? page)} · Tansu`;
     for (const tab of document.querySelectorAll('header nav a')) {
         tab.ariaCurrent = tab.hash === `#${section ?? page}` ? 'page' : null;
     }

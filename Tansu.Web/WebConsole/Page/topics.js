@@ -1,5 +1,5 @@
 // Shows topics with their partitions, and creates them.
-import { change, get } from './api.js';
+import { change, get, getPages } from './api.js';
 import { chart, Trail } from './charts.js';
 import { agree, ask, badge, button, card, element, field, link, note, title } from './elements.js';
 import { bytes, counted, duration, number } from './format.js';
@@ -53,16 +53,19 @@ function retentionText(ms, topic) {
     return limits.filter(Boolean).join(' or ') || 'forever';
 }
 
+function rowsOf(page) {
+    const counts = new Map(Object.entries(page.records));
+    const cleanups = new Map(page.cleanups.flatMap(({ topics, ...same }) => topics.map(name => [name, same])));
+    const cleanupOf = ({ name }) => cleanups.get(name) ?? page.cleanups[0];
+    return page.topics.map(topic => ({ ...topic, ...cleanupOf(topic), records: counts.get(topic.name) }));
+}
+
 export function topics({ live }) {
     const sizes = new Trail(2);
     async function load() {
-        const answer = await get('topics', { records: true });
-        const counts = new Map(Object.entries(answer.records));
-        sizes.add(answer.topics.map(topic => [topic.name, topic.bytes]));
-        const cleanups = new Map(answer.cleanups.flatMap(({ topics, ...same }) => topics.map(name => [name, same])));
-        const cleanupOf = ({ name }) => cleanups.get(name) ?? answer.cleanups[0];
-        return answer.topics.map(topic => ({ ...topic, ...cleanupOf(topic), records: counts.get(topic.name) }))
-            .sort((one, other) => one.internal - other.internal);
+        const all = (await getPages('topics', { records: true })).flatMap(rowsOf);
+        sizes.add(all.map(topic => [topic.name, topic.bytes]));
+        return all.sort((one, other) => one.internal - other.internal);
     }
     const draw = (all, keep) => card(null, table(keep(all, topic => topic.name), none(all, 'No topics.'), {
         Topic: [topic => topic.name, (name, row) => [link('records', name), ' ', row.internal && badge('internal')]],
@@ -75,7 +78,8 @@ export function topics({ live }) {
     }));
     const [filter, list] = filtered(live, load, draw);
     const deleted = button('Deleted topics', () => (location.hash = address('deleted')));
-    return [title('Topics', filter, deleted, button('New topic', create, '.primary')), list];
+    const cleanup = button('Clean up', () => (location.hash = address('cleanup-topics')));
+    return [title('Topics', filter, cleanup, deleted, button('New topic', create, '.primary')), list];
 }
 
 export const topicHead = (topic, current, ...actions) => element('div.stack',

@@ -446,6 +446,9 @@ let private groupRequests things = [
     valid 1 (starting (rejoin ()))
     valid 4 (operation (rejoin ()))
     valid 4 (operation (Tansu.Client.Operations.ReadLagTimes(idle, [||])))
+    valid 4 (operation (Tansu.Client.Operations.ReadTopicPage true))
+    valid 4 (operation (Tansu.Client.Operations.ReadGroupPage(true, null)))
+    valid 4 (operation (Tansu.Client.Operations.ReadTransactionPage()))
     valid
         9
         (OffsetFetchRequest(Groups = [| OffsetFetchRequest.OffsetFetchRequestGroup(GroupId = idle, Topics = null) |]))

@@ -367,7 +367,25 @@ let private limits = [
         for index in 1..5 do
             api.Must("POST", $"topics?topic=wide{index}&partitions=10000") |> ignore
 
-        Expect.stringContains (string (snd (api.Send("GET", "topics")))) "too large" "refused"
+        Expect.equal (api.Get "topics" |> column "topics" "partitions" |> List.last) "10000" "wide topics"
+        Expect.hasLength (api.Get "offsets?topic=wide1" |> column "partitions" "latest") 10_000 "their offsets"
+
+        let reset (names: string) =
+            tool [] $"group reset-offsets {names} --to-earliest --execute -b {broker.Process.Bootstrap}"
+
+        reset "wide -t wide1 -t t"
+        let excerpt = api.Get "group?group=wide"
+        let offsets = excerpt["groups"].[0] |> column "offsets" "topic"
+        Expect.equal (string excerpt["excerptOf"].["partitions"], offsets.Head) ("10001", "t") "the most lag first"
+        api.Must("DELETE", "groups", """["wide"]""") |> ignore
+
+        // The names are longer than the console's limit together.
+        let groups = [ for index in 100..399 -> $"{index}".PadRight(4000, 'g') ]
+        reset $"{String.Join(' ', groups)} -t t"
+        let first = api.Get "groups"
+        let rest = api.Get $"""groups?after={first["next"]}"""
+        Expect.isTrue (column "groups" "group" first @ column "groups" "group" rest = groups) "two pages"
+        Expect.isNull rest["next"] "the last page"
 
     testCase "wrong logins wait for their answer, while the right one and health checks are served"
     <| fun () ->

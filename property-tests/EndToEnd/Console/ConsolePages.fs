@@ -105,6 +105,8 @@ let tests =
 
         testCase "resends past rejected records, deletes keys, and marks and downloads hits" (onDirectory "remedies")
 
+        testCase "sorts topics and groups by their last use, and deletes several" (onDirectory "cleanup")
+
         testCase "asks for a login that outlasts a reload, and edits users, ACLs and quotas"
         <| fun () -> withLogin (play "login" ignore)
 

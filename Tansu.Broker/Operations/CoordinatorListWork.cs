@@ -1,0 +1,95 @@
+using Tansu.Broker.Access;
+using Tansu.Broker.Core;
+using Tansu.Broker.Requests;
+using Tansu.Client.Operations;
+using Tansu.Domain;
+
+namespace Tansu.Broker.Operations;
+
+/// <summary>Reads a page of the groups or of the transactional ids.</summary>
+internal sealed class CoordinatorListWork(BrokerAccess common, RequestContext context) : ListWork(common, context)
+{
+    /// <summary>The topics by id; null for those that do not count as lag.</summary>
+    private readonly Dictionary<Guid, Topic?> _counted = [];
+
+    /// <inheritdoc cref="ReadTransactionPage"/>
+    public async Task<ListPage<string>> ReadAsync(ReadTransactionPage read)
+    {
+        var page = new NamePage<string>(read.After, read.Count, this);
+        await ScanAsync(ArchiveKind.Transactions, row =>
+        {
+            if (row is ArchiveRow.OfTransaction { transactionalId: var id }
+                && page.Wants(id)
+                && MayDescribe(ResourceType.TransactionalId, id))
+            {
+                page.Add(id, id);
+            }
+        });
+        return await page.FinishAsync(Context, static id => id);
+    }
+
+    /// <inheritdoc cref="ReadGroupPage"/>
+    public async Task<ListPage<GroupRow>> ReadAsync(ReadGroupPage read)
+    {
+        var page = new NamePage<GroupRow>(read.After, read.Count, this);
+        var listsAll = MayDescribe(ResourceType.Cluster, name: null);
+        await ScanGroupsAsync((id, group) =>
+        {
+            if (!page.Wants(id))
+            {
+                return;
+            }
+
+            var mayDescribe = MayDescribe(ResourceType.Group, id);
+            var lag = read.WithLag && mayDescribe ? LagOf(group, read.Topic) : null;
+            if ((listsAll || mayDescribe) && (read.Topic is null || lag is not null))
+            {
+                var (type, state) = (GroupKinds.typeName(group), GroupKinds.stateName(group));
+                page.Add(id, new(id, type, state, group.ProtocolType ?? "", lag, ReportOf(Uses.ofGroup(group))));
+            }
+        });
+        return await page.FinishAsync(Context, static row => row);
+    }
+
+    private long? LagOf(Group group, string? onlyTopic)
+    {
+        long? total = null;
+        foreach (var (key, committed) in group.Offsets)
+        {
+            if (committed.Offset >= 0 && Counted(key.TopicId.Value, onlyTopic) is { } topic && topic.Has(key.Partition))
+            {
+                var partition = PartitionOf(topic, key.Partition);
+                var next = Math.Max(committed.Offset, partition.LogStartOffset);
+                total = (total ?? 0) + Math.Max(0, partition.HighWatermark - next);
+            }
+        }
+
+        var shared = ShareState.ofGroup(group).Progress.Keys.Select(id => Counted(id, onlyTopic)).OfType<Topic>();
+        foreach (var topic in shared)
+        {
+            foreach (var (key, progress) in GroupProgress.In(group, topic).Where(one => topic.Has(one.Key.Partition)))
+            {
+                var partition = PartitionOf(topic, key.Partition);
+                var lag = SharePartitionModule.lag(partition.LogStartOffset, partition.HighWatermark, progress);
+                total = (total ?? 0) + lag;
+            }
+        }
+
+        return total;
+    }
+
+    private Topic? Counted(Guid id, string? onlyTopic)
+    {
+        if (!_counted.TryGetValue(id, out var topic))
+        {
+            topic = TopicDirectory.Find(byId: true, id, name: null);
+            var counts = topic is not null
+                && (onlyTopic is null || topic.Name == onlyTopic)
+                && MayDescribe(ResourceType.Topic, topic.Name);
+            topic = counts ? topic : null;
+            _counted[id] = topic;
+        }
+
+        return topic;
+    }
+}
