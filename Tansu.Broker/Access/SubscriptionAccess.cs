@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
 using Tansu.Broker.Core;
 using Tansu.Broker.Requests;
 using Tansu.Domain;
@@ -13,11 +14,13 @@ internal sealed class SubscriptionAccess(BrokerAccess common) : TopicAccess(comm
     /// <summary>The memory for remembered matches, in bytes. Above it they are all forgotten.</summary>
     private const long MaxMatchBytes = 4 << 20;
 
+    /// <summary>Shared by all heartbeats, each of which lists every topic of its group while it waits.</summary>
+    private readonly ConditionalWeakTable<Topic, SubscribedTopic> _subscribed = [];
     private volatile Matches _matches = new(null);
 
     /// <summary>Finds a topic of a group, for whose name the member that subscribed to it needed an ACL.</summary>
     public SubscribedTopic FindSubscribed(string name) => TopicDirectory.Find(name) is { } topic
-        ? new SubscribedTopic(name, topic.Id, topic.PartitionCount)
+        ? _subscribed.GetValue(topic, static found => new SubscribedTopic(found.Name, found.Id, found.PartitionCount))
         : ConsumerState.missing(name);
 
     /// <summary>Finds the topics that match a regular expression and that the client may describe.</summary>

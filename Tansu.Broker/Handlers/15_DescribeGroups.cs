@@ -27,10 +27,17 @@ internal sealed class DescribeGroupsHandler(GroupAccess broker) : Handler<Descri
         };
     }
 
-    private static long BytesOf(DescribeGroupsResponse.DescribedGroup group) =>
-        MessageBudget.BytesOf(group.ProtocolType) + MessageBudget.BytesOf(group.ProtocolData) + group.Members.Sum(static member =>
-            MessageBudget.ItemBytes + MessageBudget.BytesOf(member.MemberId) + MessageBudget.BytesOf(member.GroupInstanceId)
-            + MessageBudget.BytesOf(member.ClientId) + member.MemberMetadata.Length + member.MemberAssignment.Length);
+    private static long BytesOf(DescribeGroupsResponse.DescribedGroup group)
+    {
+        // The reply borrows the metadata that members share. Its repetitions count a quarter, to bound the length.
+        var seen = new HashSet<ReadOnlyMemory<byte>>();
+        return MessageBudget.BytesOf(group.ProtocolType) + MessageBudget.BytesOf(group.ProtocolData)
+            + group.Members.Sum(member => MessageBudget.ItemOf(member.MemberId)
+                + MessageBudget.BytesOf(member.GroupInstanceId)
+                + MessageBudget.BytesOf(member.ClientId)
+                + (member.MemberMetadata.Length / (seen.Add(member.MemberMetadata) ? 1 : 4))
+                + member.MemberAssignment.Length);
+    }
 
     private static DescribeGroupsResponse.DescribedGroupMember Describe(Group group, GroupMember member) => new()
     {

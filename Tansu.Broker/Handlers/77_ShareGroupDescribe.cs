@@ -10,6 +10,9 @@ namespace Tansu.Broker.Handlers;
 /// <summary>ShareGroupDescribe (API key 77, KIP-932).</summary>
 internal sealed class ShareGroupDescribeHandler(GroupAccess broker) : Handler<ShareGroupDescribeRequest, ShareGroupDescribeResponse>
 {
+    /// <summary>A shared item of an assignment: its reference, and its id and lengths in the reply.</summary>
+    private const int TopicBytes = 28;
+
     public override async ValueTask<ShareGroupDescribeResponse?> HandleAsync(
         RequestContext context,
         ShareGroupDescribeRequest request)
@@ -20,12 +23,39 @@ internal sealed class ShareGroupDescribeHandler(GroupAccess broker) : Handler<Sh
         return new ShareGroupDescribeResponse { Groups = Array.ConvertAll(request.GroupIds, groupId => Describe(context, request, groupId, error)) };
     }
 
-    private static long BytesOf(ShareGroupDescribeResponse.Group group) => group.Members.Sum(static member =>
-        MessageBudget.ItemBytes + MessageBudget.BytesOf(member.ClientId) + MessageBudget.BytesOf(member.RackId)
-        + member.SubscribedTopicNames.Sum(static name => MessageBudget.ItemBytes + (2 * MessageBudget.BytesOf(name)))
-        + member.Assignment.TopicPartitions.Sum(static topic => 4L * topic.Partitions.Length));
+    private static long BytesOf(ShareGroupDescribeResponse.Group group)
+    {
+        var seen = new HashSet<ShareGroupDescribeResponse.TopicPartition>();
+        return group.Members.Sum(member =>
+            MessageBudget.ItemOf(member.ClientId) + MessageBudget.BytesOf(member.RackId)
+            + member.SubscribedTopicNames.Sum(static name => 1 + MessageBudget.BytesOf(name))
+            + member.Assignment.TopicPartitions.Sum(topic => (seen.Add(topic) ? MessageBudget.ItemBytes : TopicBytes)
+                + MessageBudget.BytesOf(topic.TopicName) + (4L * topic.Partitions.Length)));
+    }
 
-    private static ShareGroupDescribeResponse.Member Describe(ShareGroup share, GroupMember session, ShareMember member) => new()
+    private static ShareGroupDescribeResponse.Member[] DescribeMembers(ShareGroup share, Group group)
+    {
+        // Members that share a partition also share its item, since a large group has one for each member and topic.
+        var items = new Dictionary<(Guid, int[]), ShareGroupDescribeResponse.TopicPartition>();
+        return [.. share.Sharers.Select(one => Describe(share, group.Members[one.Key], one.Value, ItemOf))];
+
+        ShareGroupDescribeResponse.TopicPartition ItemOf(ShareTopic topic, int[] partitions)
+        {
+            if (!items.TryGetValue((topic.SharedId, partitions), out var item))
+            {
+                item = new() { TopicId = topic.SharedId, TopicName = topic.SharedName, Partitions = partitions };
+                items.Add((topic.SharedId, partitions), item);
+            }
+
+            return item;
+        }
+    }
+
+    private static ShareGroupDescribeResponse.Member Describe(
+        ShareGroup share,
+        GroupMember session,
+        ShareMember member,
+        Func<ShareTopic, int[], ShareGroupDescribeResponse.TopicPartition> itemOf) => new()
     {
         MemberId = session.MemberId,
         RackId = member.ShareRackId,
@@ -39,12 +69,7 @@ internal sealed class ShareGroupDescribeHandler(GroupAccess broker) : Handler<Sh
             [
                 .. from topic in share.SharedTopics.Values
                    where member.ShareAssignment.ContainsKey(topic.SharedId)
-                   select new ShareGroupDescribeResponse.TopicPartition
-                   {
-                       TopicId = topic.SharedId,
-                       TopicName = topic.SharedName,
-                       Partitions = member.ShareAssignment[topic.SharedId],
-                   },
+                   select itemOf(topic, member.ShareAssignment[topic.SharedId]),
             ],
         },
     };
@@ -71,7 +96,7 @@ internal sealed class ShareGroupDescribeHandler(GroupAccess broker) : Handler<Sh
                 GroupEpoch = group.Generation,
                 AssignmentEpoch = share.SharedAtEpoch,
                 AssignorName = "simple",
-                Members = [.. share.Sharers.Select(member => Describe(share, group.Members[member.Key], member.Value))],
+                Members = DescribeMembers(share, group),
                 AuthorizedOperations = request.IncludeAuthorizedOperations
                     ? broker.AllowedOperations(context, ResourceType.Group, groupId)
                     : AuthorizedOperations.NotAsked,

@@ -28,6 +28,9 @@ public ref partial struct KafkaReader
     /// <summary>The memory that a byte of a string is counted with: UTF-16, and copies in the response.</summary>
     public const int TextCostBytes = 4;
 
+    /// <summary>The longest string that <see cref="Strings"/> keeps, in bytes. Topic names are shorter.</summary>
+    private const int MaxSharedBytes = 256;
+
     private readonly ReadOnlyMemory<byte> _frame;
     private readonly ReadOnlySpan<byte> _span;
     private int _position;
@@ -48,6 +51,9 @@ public ref partial struct KafkaReader
 
     /// <summary>The limit of <see cref="CostBytes"/>. Reading fails before it allocates anything beyond.</summary>
     public long MaxCostBytes { readonly get; set; } = long.MaxValue;
+
+    /// <summary>The strings read so far, for a message that repeats names many times; null to share none.</summary>
+    public HashSet<string>? Strings { readonly get; init; }
 
     /// <summary>The number of bytes that have been read.</summary>
     public readonly int Position => _position;
@@ -115,7 +121,22 @@ public ref partial struct KafkaReader
     /// <summary>Skips bytes without looking at them.</summary>
     public void Skip(int count) => Take(count);
 
-    private static string Text(ReadOnlySpan<byte> bytes) => bytes.IsEmpty ? "" : Encoding.UTF8.GetString(bytes);
+    private static string SharedText(ReadOnlySpan<byte> bytes, HashSet<string> strings)
+    {
+        Span<char> room = stackalloc char[MaxSharedBytes];
+        var characters = room[..Encoding.UTF8.GetChars(bytes, room)];
+        if (!strings.GetAlternateLookup<ReadOnlySpan<char>>().TryGetValue(characters, out var text))
+        {
+            text = new string(characters);
+            strings.Add(text);
+        }
+
+        return text;
+    }
+
+    private readonly string Text(ReadOnlySpan<byte> bytes) => bytes.IsEmpty ? ""
+        : Strings is null || bytes.Length > MaxSharedBytes ? Encoding.UTF8.GetString(bytes)
+        : SharedText(bytes, Strings);
 
     private void AddCost(long bytes)
     {

@@ -22,6 +22,9 @@ public sealed partial class KafkaWriter : IDisposable
     private const int FirstChunkBytes = 1024;
     private const int LargestChunkBytes = 64 * 1024;
 
+    /// <summary>The longest message that <see cref="Encode"/> copies out of its chunks. 1 MiB.</summary>
+    private const int MaxCopiedBytes = 1024 * 1024;
+
     private readonly List<ReadOnlyMemory<byte>> _segments = [];
     private readonly List<byte[]> _fullChunks = [];
     private byte[] _chunk;
@@ -35,6 +38,36 @@ public sealed partial class KafkaWriter : IDisposable
 
     /// <summary>The number of bytes written, without the length prefix.</summary>
     public int Length => _closedBytes + _position - _start - PrefixBytes;
+
+    /// <summary>
+    /// Encodes a message in one piece. A large one is written twice, first only for its length, since a copy would need
+    /// twice its memory.
+    /// </summary>
+    /// <param name="write">Writes the same bytes in each call.</param>
+    public static ReadOnlyMemory<byte> Encode(Action<KafkaWriter> write)
+    {
+        ArgumentNullException.ThrowIfNull(write);
+        using var writer = new KafkaWriter();
+        write(writer);
+        var length = writer.Length;
+        if (length <= MaxCopiedBytes)
+        {
+            return writer.ToArray();
+        }
+
+        writer.Reset();
+        var pooled = writer._chunk;
+        writer._chunk = new byte[PrefixBytes + length];
+        try
+        {
+            write(writer);
+            return writer.Payload() is { IsSingleSegment: true } whole ? whole.First : writer.ToArray();
+        }
+        finally
+        {
+            writer._chunk = pooled;
+        }
+    }
 
     /// <summary>
     /// Returns the frame: a 32-bit length and the payload. The list belongs to the writer. It is valid until the next

@@ -63,6 +63,30 @@ module GroupMember =
             Protocols = protocols
     }
 
+    /// Members share equal metadata from this length, such as a subscription to many topics.
+    [<Literal>]
+    let SharedMetadataBytes = 1024
+
+    /// Compares the ends first, since subscriptions begin with the same topics and differ in the owned partitions.
+    let private isSameMetadata (left: byte[]) (right: byte[]) =
+        let isSameFrom (start: int) =
+            ReadOnlySpan(left).Slice(start).SequenceEqual(ReadOnlySpan(right).Slice start)
+
+        left.Length = right.Length && isSameFrom (left.Length - 64) && isSameFrom 0
+
+    /// Replaces large metadata by the equal array that one of these members has at the same place of its protocols.
+    let internal sharingMetadata (members: Map<string, GroupMember>) (groupMember: GroupMember) =
+        let share place (protocol: GroupProtocol) =
+            if protocol.Metadata.Length < SharedMetadataBytes then
+                protocol
+            else
+                members.Values
+                |> Seq.choose (fun other -> Array.tryItem place other.Protocols)
+                |> Seq.tryFind (fun known -> isSameMetadata known.Metadata protocol.Metadata)
+                |> Option.fold (fun _ known -> { protocol with Metadata = known.Metadata }) protocol
+
+        withProtocols (Array.mapi share groupMember.Protocols) groupMember
+
     /// Whether the member has joined with JoinGroup.
     let isClassic (groupMember: GroupMember) = groupMember.Protocols.Length > 0
 

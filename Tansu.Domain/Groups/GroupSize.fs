@@ -14,10 +14,26 @@ let private ofOffsets (offsets: Offsets) = Seq.sumBy ofOffset offsets.Values
 let private ofTransaction (transaction: GroupTransaction) =
     HeapBytes.MapEntry + 96L + ofOffsets transaction.Offsets
 
-/// The fixed part includes the coordinator's clock for the member.
+let private isShared (protocol: GroupProtocol) =
+    protocol.Metadata.Length >= GroupMember.SharedMetadataBytes
+
+let private ofSharedMetadata (group: Group) =
+    group.Members.Values
+    |> Seq.collect _.Protocols
+    |> Seq.filter isShared
+    |> Seq.map _.Metadata
+    |> HeapBytes.ofShared HeapBytes.ofBytes (fun metadata -> HeapBytes.ofRepeated metadata.Length)
+
+/// A member without the metadata that it may share. The fixed part includes the coordinator's clock for the member.
 let private ofMember (groupMember: GroupMember) =
     let ofProtocol (protocol: GroupProtocol) =
-        40L + HeapBytes.ofText protocol.Name + HeapBytes.ofBytes protocol.Metadata
+        let metadata =
+            if isShared protocol then
+                0L
+            else
+                HeapBytes.ofBytes protocol.Metadata
+
+        40L + HeapBytes.ofText protocol.Name + metadata
 
     320L
     + HeapBytes.ofText groupMember.MemberId
@@ -27,7 +43,8 @@ let private ofMember (groupMember: GroupMember) =
     + HeapBytes.ofBytes groupMember.Assignment
     + Array.sumBy ofProtocol groupMember.Protocols
 
-let private ofMembers (group: Group) = Seq.sumBy ofMember group.Members.Values
+let private ofMembers (group: Group) =
+    Seq.sumBy ofMember group.Members.Values + ofSharedMetadata group
 
 let private ofNames (group: Group) =
     HeapBytes.ofText group.ProtocolType
@@ -65,8 +82,16 @@ let growth (event: GroupEvent) (before: Group) (after: Group) =
         |> Seq.sumBy (fun key -> changeOf (fun group -> HeapBytes.ofFound ofOffset (group.Offsets.TryGetValue key)))
 
     let membersAt (memberIds: seq<string>) =
-        HashSet memberIds
-        |> Seq.sumBy (fun id -> changeOf (fun group -> HeapBytes.ofFound ofMember (group.Members.TryGetValue id)))
+        let named (group: Group) =
+            HashSet memberIds |> Seq.choose group.Members.TryFind |> Seq.toArray
+
+        let had, has = named before, named after
+
+        let mayShare =
+            Array.append had has |> Array.exists (_.Protocols >> Array.exists isShared)
+
+        Array.sumBy ofMember has - Array.sumBy ofMember had
+        + (if mayShare then changeOf ofSharedMetadata else 0L)
 
     let transactionOf (producerId: int64) =
         changeOf (fun group -> HeapBytes.ofFound ofTransaction (group.Transactions.TryGetValue producerId))
@@ -104,6 +129,41 @@ let growth (event: GroupEvent) (before: Group) (after: Group) =
         + offsetsAt (Group.transactionOf producerId before).Offsets.Keys
     | GroupProducersForgotten _
     | GroupDeleted -> changeOf (whole "")
+
+/// The bytes of subscriptions and assignments in a command, as an entry or a message to the writer has them.
+let ofCommand (command: GroupCommand) =
+    let ofNames (names: string[]) = Array.sumBy String.length names
+
+    let ofTopic (name: string) = 24 + name.Length
+
+    let ofHeartbeat (beat: ConsumerHeartbeat) =
+        ofNames (defaultArg beat.Names [||])
+        + ofNames (snd beat.Matched)
+        + Array.sumBy (fun (topic: SubscribedTopic) -> ofTopic topic.Name) beat.Topics
+
+    match command with
+    | Join join -> join.Protocols |> Array.sumBy _.Metadata.Length
+    | Sync sync -> sync.Assignments |> Array.sumBy (fun (struct (_, bytes)) -> bytes.Length)
+    | AskConsumers(ConsumerCommand.Heartbeat beat) -> ofHeartbeat beat
+    | AskStreams(StreamsCommand.Heartbeat beat) -> ofHeartbeat beat.Common
+    | AskShare(ShareCommand.Heartbeat beat) ->
+        ofNames beat.BeatSubscription
+        + Array.sumBy (_.SharedName >> ofTopic) beat.BeatTopics
+    | _ -> 0
+
+/// Whether a member joins again with no more metadata than it has. The group then grows only because the member stops
+/// sharing that metadata, usually until the others have joined too.
+let isRejoin (join: GroupJoin) (group: Group) =
+    let lengthOf =
+        Array.sumBy (fun (protocol: GroupProtocol) -> protocol.Metadata.Length)
+
+    let known =
+        match join.InstanceId with
+        | null -> group.Members.TryFind join.MemberId
+        | instanceId -> GroupMember.withInstance instanceId group.Members
+
+    known
+    |> Option.exists (fun one -> lengthOf join.Protocols <= lengthOf one.Protocols)
 
 /// The precedence of a command when memory is short.
 let precedence (isKnown: bool) (command: GroupCommand) =

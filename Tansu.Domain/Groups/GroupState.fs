@@ -61,7 +61,7 @@ module Group =
         let before = defaultArg (group.Members.TryFind admitted.MemberId) admitted
 
         let after = {
-            admitted with
+            GroupMember.sharingMetadata group.Members admitted with
                 SeenAtEntry = context.EntryNumber
                 CommitEntry = before.CommitEntry
                 CommitBroker = before.CommitBroker

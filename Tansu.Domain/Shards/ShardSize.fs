@@ -132,6 +132,12 @@ let growth (event: ShardEvent) (before: ShardState) (after: ShardState) =
     | ShardEpochRaised _
     | CompactionClaimed _ -> counted
 
+/// The number of record batches that take as much memory in an entry, at 1 KiB each, as a command of a group.
+let batchesOf (command: ShardCommand) =
+    match command with
+    | AskGroup(_, asked) -> GroupSize.ofCommand asked / 1024
+    | _ -> 0
+
 let private isKnown (state: ShardState) (batch: BatchToAppend) =
     match state.Partitions.TryGetValue batch.Partition with
     | true, partition ->
@@ -142,6 +148,8 @@ let private isKnown (state: ShardState) (batch: BatchToAppend) =
 /// The precedence of a command when memory is short.
 let precedence (state: ShardState) (command: ShardCommand) =
     match command with
+    | AskGroup(groupId, Join join) when Shard.group groupId state |> ValueOption.exists (GroupSize.isRejoin join) ->
+        Precedence.RunningWork
     | AskGroup(groupId, asked) -> GroupSize.precedence (state.Groups.ContainsKey groupId) asked
     | AskTransaction(_, (EndTransaction _ | FenceTransaction _ | CompleteTransaction _)) -> Precedence.Upkeep
     | AskTransaction(id, _) when not (state.Transactions.ContainsKey id) -> Precedence.NewWork

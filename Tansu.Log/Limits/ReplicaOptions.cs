@@ -110,7 +110,7 @@ public sealed record ReplicaOptions
 
     /// <summary>
     /// An entry takes no further command once it has this many record batches. Each batch needs memory until the entry
-    /// is committed, however small it is.
+    /// is committed, however small it is. Each KiB of a group's subscriptions and assignments counts as a batch.
     /// </summary>
     public int MaxBatchesPerEntry { get; init; } = int.MaxValue;
 

@@ -148,7 +148,7 @@ internal sealed class CommandQueue<TCommand, TReply>
         foreach (var pending in commands)
         {
             bytes += pending.DataObject is null ? pending.Payload.Length : 0;
-            batches += Math.Max(pending.Payload.Slices.Length, pending.Positions.Length);
+            batches += Math.Max(pending.Payload.Slices.Length, pending.Positions.Length) + pending.OwnBatches;
         }
 
         return (bytes, batches);
@@ -201,7 +201,7 @@ internal sealed class CommandQueue<TCommand, TReply>
 
                 taken.Add(pending);
                 inlineBytes += pending.DataObject is null ? pending.Payload.Length : 0;
-                batches += pending.Payload.Slices.Length;
+                batches += pending.Payload.Slices.Length + pending.OwnBatches;
             }
         }
 

@@ -18,6 +18,9 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
 
     public TCommand Command => command;
 
+    /// <summary>The number of batches that the command counts for in an entry, besides those of its records.</summary>
+    public int OwnBatches { get; } = command is ShardCommand ofShard ? ShardSize.batchesOf(ofShard) : 0;
+
     /// <summary>The command as a writer of the last release gets it; null until it is encoded for one.</summary>
     public byte[]? OlderForm { get; set; }
 

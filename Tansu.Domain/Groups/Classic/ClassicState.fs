@@ -80,7 +80,7 @@ module internal ClassicState =
                 Members =
                     others
                     |> Map.add newcomer.MemberId {
-                        newcomer with
+                        GroupMember.sharingMetadata group.Members newcomer with
                             Assignment =
                                 match replaced with
                                 | Some old -> old.Assignment

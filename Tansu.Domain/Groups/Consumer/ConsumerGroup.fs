@@ -69,7 +69,7 @@ type ConsumerMember = {
 type ConsumerGroup = {
     /// The members by id.
     Members: Map<string, ConsumerMember>
-    /// The topics that members subscribe to, by name.
+    /// The topics that members subscribe to, by name. Subscriptions refer to these strings instead of copying them.
     Topics: Map<string, SubscribedTopic>
     /// The group epoch for which the targets were made.
     AssignmentEpoch: int

@@ -174,8 +174,8 @@ module ConsumerRules =
 
         let fresh = HashSet wanted.Matched
 
-        for _, known in alike before do
-            fresh.ExceptWith known.Matched
+        for matched in HashSet(alike before |> Array.map (fun (_, known) -> known.Matched), HashIdentity.Reference) do
+            fresh.ExceptWith matched
 
         let others =
             alike change.Group
@@ -189,7 +189,9 @@ module ConsumerRules =
             let matched = Reconciliation.sorted [| yield! known.Matched; yield! fresh |]
             Reconciliation.add (ConsumerEvent.Subscribed(id, null, { known with Matched = matched })) change
 
-        if Array.sumBy lengthOf others > MaxSpreadLength then
+        let totals = others |> Seq.scan (fun total other -> total + lengthOf other) 0L
+
+        if totals |> Seq.exists (fun total -> total > MaxSpreadLength) then
             change
         else
             Array.fold extend change others
@@ -297,6 +299,15 @@ module ConsumerRules =
         IsDeleted = fun _ -> false
     }
 
+    /// Leaves out the topics that a running member's group has already, since each would travel to the log's writer.
+    let private withoutKnownTopics (beat: ConsumerHeartbeat) (group: Group) : ConsumerHeartbeat =
+        match group.Kind with
+        | Consumers consumers when beat.Epoch <> 0 && beat.Names.IsNone && isNull beat.Regex -> {
+            beat with
+                Topics = ConsumerState.withoutKnown beat.Topics consumers
+          }
+        | _ -> beat
+
     /// Answers a heartbeat from a broker's known state if it changes nothing. Never runs the assignor.
     let judge (settings: GroupSettings) (nowMs: int64) (beat: ConsumerHeartbeat) (group: Group) : GroupHeartbeat =
         let context = restingContext settings nowMs
@@ -314,7 +325,7 @@ module ConsumerRules =
             |> Option.map (update context beat >> answer beat)
         with
         | Some decision when decision.Events.Length = 0 -> GroupHeartbeat.Answered decision.Reply
-        | _ -> GroupHeartbeat.Submits(AskConsumers(ConsumerCommand.Heartbeat beat))
+        | _ -> GroupHeartbeat.Submits(AskConsumers(ConsumerCommand.Heartbeat(withoutKnownTopics beat group)))
 
     /// Decides one command.
     let internal decide (context: GroupContext) (group: Group) (command: ConsumerCommand) =

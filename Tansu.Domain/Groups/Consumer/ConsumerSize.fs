@@ -2,12 +2,14 @@
 [<RequireQualifiedAccess>]
 module internal Tansu.Domain.ConsumerSize
 
+/// The strings of topic names count with the group. A description of the group copies the names that a member lists.
 let private ofMember (one: ConsumerMember) =
     let wishes = one.Subscription
     let owned = one.Progress.Assigned.Length + one.Progress.Revoking.Length
 
     320L
-    + Array.sumBy (fun (name: string) -> 8L + HeapBytes.ofText name) (ConsumerState.topicsOf one)
+    + Array.sumBy (fun (name: string) -> 8L + int64 name.Length) wishes.Names
+    + Array.sumBy (fun (name: string) -> 8L + HeapBytes.ofRepeated name.Length) wishes.Matched
     + HeapBytes.ofText wishes.Regex
     + HeapBytes.ofText wishes.RackId
     + int64 owned * (HeapBytes.MapEntry + 32L)

@@ -54,6 +54,24 @@ module ConsumerState =
     let topicsOf (one: ConsumerMember) =
         Array.append one.Subscription.Names one.Subscription.Matched
 
+    /// Leaves out the topics that the group has exactly so. Each heartbeat brings all, and one walk over the group's
+    /// topics takes a fraction of the time of a lookup for each.
+    let internal withoutKnown (found: SubscribedTopic[]) (consumers: ConsumerGroup) : SubscribedTopic[] =
+        let news = Dictionary<string, SubscribedTopic> found.Length
+
+        for topic in found do
+            news[topic.Name] <- topic
+
+        let drop (name: string) (known: SubscribedTopic) =
+            match news.TryGetValue name with
+            | true, topic when topic.Equals known -> news.Remove name |> ignore
+            | _ -> ()
+
+        if found.Length > 0 then
+            Map.iter drop consumers.Topics
+
+        Seq.toArray news.Values
+
     /// A partition that a member gets with an epoch.
     let held (epoch: int) (key: TopicPartition) : HeldPartition = { Key = key; SinceEpoch = epoch }
 
@@ -123,7 +141,7 @@ module ConsumerState =
 
     /// The topics that members subscribe to.
     let internal subscribedTopics (consumers: ConsumerGroup) =
-        consumers.Members.Values |> Seq.collect topicsOf |> Set.ofSeq
+        consumers.Members.Values |> Seq.collect topicsOf |> HashSet |> Set.ofSeq
 
     /// The refusal of a commit. An older epoch may commit for partitions that the member has owned since (KIP-1251).
     let internal commitProblem (committer: Committer) (consumers: ConsumerGroup) (group: Group) =
@@ -218,24 +236,48 @@ module ConsumerState =
         else
             None
 
+    /// Adds the topics that are new to the group, and returns the names as the strings that the group keeps. A long
+    /// list is usually that of other members too, which spares a lookup of each name.
+    let private await
+        (listOf: ConsumerSubscription -> string[])
+        (wanted: ConsumerSubscription)
+        (consumers: ConsumerGroup)
+        =
+        let names = listOf wanted
+
+        let add (topics: Map<string, SubscribedTopic>) name =
+            match topics.TryGetValue name with
+            | true, known -> known.Name, topics
+            | _ -> name, topics.Add(name, missing name)
+
+        let equalList () =
+            consumers.Members.Values
+            |> Seq.map (_.Subscription >> listOf)
+            |> Seq.filter (fun known -> known.Length = names.Length)
+            |> Seq.truncate 4
+            |> Seq.tryFind (fun known -> System.Linq.Enumerable.SequenceEqual(known, names))
+
+        match (if names.Length < 32 then None else equalList ()) with
+        | Some known -> known, consumers
+        | None ->
+            let kept, topics = Array.mapFold add consumers.Topics names
+            kept, { consumers with Topics = topics }
+
     let private apply (context: EntryContext) (event: ConsumerEvent) (group: Group) : ConsumerGroup =
         let consumers = ofGroup group
 
         match event with
         | ConsumerEvent.Subscribed(memberId, replaces, subscription) ->
             let before = memberOf (defaultArg (Option.ofObj replaces) memberId) group
-            let after: ConsumerMember = { before with Subscription = subscription }
+            let names, consumers = await _.Names subscription consumers
+            let matched, consumers = await _.Matched subscription consumers
 
-            let await (topics: Map<string, SubscribedTopic>) name =
-                if topics.ContainsKey name then
-                    topics
-                else
-                    topics.Add(name, missing name)
-
-            withMember memberId (Some after) {
-                consumers with
-                    Topics = Array.fold await consumers.Topics (topicsOf after)
+            let after: ConsumerMember = {
+                before with
+                    Subscription = { subscription with Names = names; Matched = matched }
             }
+
+            withMember memberId (Some after) consumers
         | ConsumerEvent.Progressed(memberId, progress) ->
             let after: ConsumerMember = {
                 memberOf memberId group with
@@ -244,12 +286,12 @@ module ConsumerState =
             }
 
             withMember memberId (Some after) consumers
-        | ConsumerEvent.TopicsFound found -> {
-            consumers with
-                Topics =
-                    (consumers.Topics, found)
-                    ||> Array.fold (fun topics topic -> topics.Add(topic.Name, topic))
-          }
+        | ConsumerEvent.TopicsFound found ->
+            let replace (topics: Map<string, SubscribedTopic>) (topic: SubscribedTopic) =
+                let name = (defaultArg (topics.TryFind topic.Name) topic).Name
+                topics.Add(name, { topic with Name = name })
+
+            { consumers with Topics = Array.fold replace consumers.Topics found }
         | ConsumerEvent.TargetsAssigned(epoch, targets, dropped) ->
             let aim (members: Map<string, ConsumerMember>) (struct (memberId, target)) =
                 let after: ConsumerMember = { memberOf memberId group with Target = target }

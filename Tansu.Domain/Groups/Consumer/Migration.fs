@@ -17,10 +17,17 @@ module internal Migration =
 
     /// The members of a classic group with their subscriptions and assignments; none unless all can be read.
     let private read (group: Group) =
+        // Keep each name once, since the subscriptions of a large group take three times their bytes as strings.
+        let names = Dictionary<string, string>()
+
+        let shared (name: string) =
+            if names.TryAdd(name, name) then name else names[name]
+
         let members = [|
             for one in group.Members.Values do
                 match ClassicConsumers.subscriptionOf one.Protocols, ConsumerProtocol.readAssignment one.Assignment with
-                | Some subscription, Some assignment -> one.MemberId, subscription, assignment
+                | Some subscription, Some assignment ->
+                    one.MemberId, { subscription with Topics = Array.map shared subscription.Topics }, assignment
                 | _ -> ()
         |]
 
@@ -33,12 +40,15 @@ module internal Migration =
             None
 
     /// The topics whose ids an upgrade of a classic group needs.
-    let topicsOf (group: Group) : string[] = [|
+    let topicsOf (group: Group) : string[] =
+        let names = HashSet<string>()
+
         for _, subscription, assignment in defaultArg (read group) [||] do
-            yield! subscription.Topics
-            yield! Array.map fst subscription.Owned
-            yield! Array.map fst assignment
-    |]
+            names.UnionWith subscription.Topics
+            names.UnionWith(Array.map fst subscription.Owned)
+            names.UnionWith(Array.map fst assignment)
+
+        Seq.toArray names
 
     /// Makes a classic group a consumer group, in which each member keeps its partitions and its generation.
     let upgrade (context: GroupContext) (found: SubscribedTopic[]) (group: Group) : Result<GroupChange, Refusal> =

@@ -60,13 +60,13 @@ module internal Reconciliation =
         (found: SubscribedTopic[])
         (consumers: ConsumerGroup)
         : SubscribedTopic[] = [|
-        for topic in found do
-            let topic =
-                if context.IsDeleted topic.Id then
-                    ConsumerState.missing topic.Name
-                else
-                    topic
+        let unlessDeleted (topic: SubscribedTopic) =
+            if context.IsDeleted topic.Id then
+                ConsumerState.missing topic.Name
+            else
+                topic
 
+        for topic in ConsumerState.withoutKnown (Array.map unlessDeleted found) consumers do
             match consumers.Topics.TryFind topic.Name with
             | Some known when
                 topic.PartitionCount > known.PartitionCount
@@ -101,21 +101,30 @@ module internal Reconciliation =
             let subscribed = HashSet<string>()
             let members = Map.toArray consumers.Members
 
-            let assignee (memberId: string, one: ConsumerMember) : Assignee =
+            let placesOf (names: string[]) =
+                subscribed.UnionWith names
+
+                names
+                |> Array.map (fun name -> places.GetValueOrDefault(name, -1))
+                |> Array.filter (fun place -> place >= 0)
+                |> Array.distinct
+                |> Array.sort
+
+            // Members usually have the same topics, so each first tries the places of the member before it.
+            let assignee (lastNames: string[], lastPlaces: int[]) (memberId: string, one: ConsumerMember) =
                 let names = ConsumerState.topicsOf one
-                let found = SortedSet<int>()
 
-                for name in names do
-                    subscribed.Add name |> ignore
-                    found.Add(places.GetValueOrDefault(name, -1)) |> ignore
-
-                found.Remove -1 |> ignore
-
-                {
+                let found: Assignee = {
                     Name = defaultArg (Option.ofObj group.Members[memberId].InstanceId) memberId
-                    Topics = Seq.toArray found
+                    Topics =
+                        if System.Linq.Enumerable.SequenceEqual(names, lastNames) then
+                            lastPlaces
+                        else
+                            placesOf names
                     Current = one.Target
                 }
+
+                found, (names, found.Topics)
 
             let assignor =
                 if ConsumerState.assignorOf consumers = "range" then
@@ -123,7 +132,7 @@ module internal Reconciliation =
                 else
                     Assignors.uniform
 
-            let targets = assignor topics (Array.map assignee members)
+            let targets = assignor topics (fst (Array.mapFold assignee ([||], [||]) members))
 
             let changed = [|
                 for (memberId, one), target in Array.zip members targets do
@@ -145,15 +154,16 @@ module internal Reconciliation =
     let private targetOf (one: ConsumerMember) (group: Group) =
         let consumers = ConsumerState.ofGroup group
 
-        if group.Generation = consumers.AssignmentEpoch then
+        if group.Generation = consumers.AssignmentEpoch || one.Target.Length = 0 then
             one.Target
         else
-            let wanted =
-                HashSet(
-                    ConsumerState.topicsOf one
-                    |> Array.choose consumers.Topics.TryFind
-                    |> Array.map _.Id
-                )
+            let names = HashSet(ConsumerState.topicsOf one)
+            let wanted = HashSet<TopicId>()
+
+            consumers.Topics
+            |> Map.iter (fun name topic ->
+                if names.Contains name then
+                    wanted.Add topic.Id |> ignore)
 
             one.Target |> Array.filter (fun key -> wanted.Contains key.TopicId)
 

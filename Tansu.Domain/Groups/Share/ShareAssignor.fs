@@ -3,6 +3,19 @@
 [<RequireQualifiedAccess>]
 module Tansu.Domain.ShareAssignor
 
+let private singles = Array.init 1024 Array.singleton
+
+/// Whether `shared` has one array for all members with these partitions.
+let internal isShared (partitions: int[]) =
+    partitions.Length = 1 && uint partitions[0] < uint singles.Length
+
+/// Returns equal partitions. In a large group most members have one partition of each topic, and share its array.
+let shared (partitions: int[]) =
+    if isShared partitions then
+        singles[partitions[0]]
+    else
+        partitions
+
 /// Gives each item to one of the owners, evenly. An item stays with its present owner (or -1) as far as the balance
 /// allows. The owners from `first` on get the first free items.
 let private spread (ownerCount: int) (first: int) (present: int[]) =
@@ -40,15 +53,21 @@ let private spread (ownerCount: int) (first: int) (present: int[]) =
 /// The partitions of each subscriber, given those that it has now. `topicNumber` counts the group's topics, so that
 /// the same members do not get the odd partitions of all topics.
 let assign (topicNumber: int) (partitionCount: int) (present: int[][]) : int[][] =
+    let exists partition = partition < partitionCount
+
     let valid =
         present
-        |> Array.map (Array.filter (fun partition -> partition < partitionCount))
+        |> Array.map (fun held ->
+            if Array.forall exists held then
+                held
+            else
+                Array.filter exists held)
 
     if present.Length > partitionCount then
         valid
         |> Array.map (fun partitions -> if partitions.Length > 0 then partitions[0] else -1)
         |> spread partitionCount topicNumber
-        |> Array.map Array.singleton
+        |> Array.map (fun partition -> shared [| partition |])
     else
         let owners = Array.create partitionCount -1
 
@@ -61,4 +80,4 @@ let assign (topicNumber: int) (partitionCount: int) (present: int[][]) : int[][]
         spread present.Length topicNumber owners
         |> Array.iteri (fun partition subscriber -> assigned[subscriber].Add partition)
 
-        assigned |> Array.map _.ToArray()
+        assigned |> Array.map (fun partitions -> shared (partitions.ToArray()))

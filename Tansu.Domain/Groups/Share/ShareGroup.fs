@@ -16,7 +16,7 @@ type ShareTopic = {
 type ShareMember = {
     /// The client's rack; null for none.
     ShareRackId: string | null
-    /// The names of the member's topics, sorted.
+    /// The names of the member's topics, sorted. Members with the same topics share the array.
     ShareSubscription: string[]
     /// The member's partitions, by topic id.
     ShareAssignment: Map<Guid, int[]>

@@ -1,6 +1,7 @@
 namespace Tansu.Domain
 
 open System
+open System.Collections.Generic
 
 /// Decides the commands of share groups (KIP-932).
 [<RequireQualifiedAccess>]
@@ -28,32 +29,72 @@ module ShareRules =
     let private add event change =
         GroupChange.add (ShareChanged event) change
 
-    /// The partitions of all members in these topics, which are ordered by name.
-    let private assignments (topics: ShareTopic[]) (share: ShareGroup) =
-        let subscribers =
-            [|
-                for KeyValue(id, sharer) in share.Sharers do
-                    for name in sharer.ShareSubscription -> name, (id, sharer)
-            |]
-            |> Array.groupBy fst
-            |> Map.ofArray
+    /// The subscribers of each topic, by their place among the members, with the partitions that they have now.
+    let private readersOf (topics: ShareTopic[]) (sharers: ShareMember[]) =
+        let readers = topics |> Array.map (fun _ -> ResizeArray<struct (int * int[])>())
+        let places = Dictionary<string, int>()
+        topics |> Array.iteri (fun place topic -> places[topic.SharedName] <- place)
+        let placesOf = Dictionary<string[], int[]> HashIdentity.Reference
+        let present = Dictionary<Guid, int[]>()
 
-        let mutable assigned = share.Sharers |> Map.map (fun _ _ -> Map.empty<Guid, int[]>)
+        for index in 0 .. sharers.Length - 1 do
+            let names = sharers[index].ShareSubscription
 
-        for number in 0 .. topics.Length - 1 do
-            let topic = topics[number]
-            let readers = Array.map snd subscribers[topic.SharedName]
+            if not (placesOf.ContainsKey names) then
+                placesOf[names] <- names |> Array.filter places.ContainsKey |> Array.map (fun name -> places[name])
 
-            let partitions =
-                readers
-                |> Array.map (fun (_, sharer) -> defaultArg (sharer.ShareAssignment.TryFind topic.SharedId) [||])
-                |> ShareAssignor.assign number topic.SharedPartitions
+            present.Clear()
+            sharers[index].ShareAssignment |> Map.iter (fun id held -> present[id] <- held)
 
-            for index in 0 .. readers.Length - 1 do
-                let id = fst readers[index]
-                assigned <- assigned.Add(id, assigned[id].Add(topic.SharedId, partitions[index]))
+            for place in placesOf[names] do
+                readers[place].Add(struct (index, present.GetValueOrDefault(topics[place].SharedId, [||])))
 
-        assigned
+        readers
+
+    /// The new partitions of the members whose partitions change. The topics are ordered by name. Every join comes
+    /// here and changes few members, so only these get a new map.
+    let private changedAssignments (topics: ShareTopic[]) (share: ShareGroup) =
+        let memberIds, sharers = Map.toArray share.Sharers |> Array.unzip
+        let readers = readersOf topics sharers
+        let counts = Array.zeroCreate<int> sharers.Length
+        let hasMoved = Array.zeroCreate<bool> sharers.Length
+
+        let given =
+            topics
+            |> Array.mapi (fun place topic ->
+                let present =
+                    Array.init readers[place].Count (fun at -> let struct (_, held) = readers[place][at] in held)
+
+                let partitions = ShareAssignor.assign place topic.SharedPartitions present
+
+                for at in 0 .. partitions.Length - 1 do
+                    let struct (index, held) = readers[place][at]
+                    counts[index] <- counts[index] + 1
+
+                    hasMoved[index] <-
+                        hasMoved[index]
+                        || not (ReadOnlySpan(held).SequenceEqual(ReadOnlySpan partitions[at]))
+
+                partitions)
+
+        let isChanged =
+            sharers
+            |> Array.mapi (fun index sharer -> hasMoved[index] || counts[index] <> sharer.ShareAssignment.Count)
+
+        let assignments = Array.create sharers.Length Map.empty<Guid, int[]>
+
+        for place in 0 .. topics.Length - 1 do
+            for at in 0 .. readers[place].Count - 1 do
+                let struct (index, _) = readers[place][at]
+
+                if isChanged[index] then
+                    assignments[index] <- assignments[index].Add(topics[place].SharedId, given[place][at])
+
+        Map [
+            for index in 0 .. sharers.Length - 1 do
+                if isChanged[index] then
+                    memberIds[index], assignments[index]
+        ]
 
     /// The group's topics after a heartbeat, which brings news of the member's own topics only.
     let private topicsAfter (beat: ShareHeartbeat) (share: ShareGroup) =
@@ -66,16 +107,14 @@ module ShareRules =
 
     let private reassign (isDeleted: TopicId -> bool) (beat: ShareHeartbeat) (change: GroupChange) =
         let share = ShareState.ofGroup change.Group
-        let names = share.Sharers.Values |> Seq.collect _.ShareSubscription |> Set.ofSeq
+        let names = HashSet(Seq.concat (ShareState.subscriptions share))
 
         let topics =
             (topicsAfter beat share).Values
             |> Seq.filter (_.SharedName >> names.Contains)
             |> Seq.toArray
 
-        let changed =
-            assignments topics share
-            |> Map.filter (fun id assignment -> assignment <> share.Sharers[id].ShareAssignment)
+        let changed = changedAssignments topics share
 
         // Begin added partitions with their assignment, so that no broker's first fetch begins them at their end.
         let begun =

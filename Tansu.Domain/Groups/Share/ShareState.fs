@@ -59,6 +59,17 @@ module ShareState =
         | true, sharer -> sharer.ShareSubscription
         | _ -> [||]
 
+    /// Finds the array that other members have for these names; the names themselves if there is none.
+    let sharedSubscription (others: string[] seq) (names: string[]) =
+        defaultArg
+            (others
+             |> Seq.tryFind (fun known -> System.Linq.Enumerable.SequenceEqual(known, names)))
+            names
+
+    /// The members' subscriptions, each array once.
+    let internal subscriptions (share: ShareGroup) =
+        HashSet<string[]>(share.Sharers.Values |> Seq.map _.ShareSubscription, HashIdentity.Reference)
+
     /// Drops members.
     let withoutMembers (memberIds: string[]) (share: ShareGroup) = {
         share with
@@ -87,6 +98,7 @@ module ShareState =
                 | true, known -> known.ShareAssignment
                 | _ -> Map.empty
 
+            let topics = sharedSubscription (subscriptions share) topics
             let sharer = { ShareRackId = rackId; ShareSubscription = topics; ShareAssignment = assignment }
             { share with Sharers = share.Sharers.Add(memberId, sharer) }
         | ShareEvent.Assigned(epoch, topics, changed) ->

@@ -37,6 +37,9 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     /// </summary>
     internal const int MaxStoredElements = 100_000_000;
 
+    /// <summary>Equal strings of a longer head are read as one, since it may list the topics of many members.</summary>
+    private const int LargeHeadBytes = 1024 * 1024;
+
     /// <summary>
     /// Encodes a head at the level of the state after its events. So older brokers cannot read the entry that raises
     /// the level, and never append after it.
@@ -117,7 +120,10 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     {
         try
         {
-            var reader = new KafkaReader(HeadChecksum.Open(head.Head), MaxStoredElements);
+            var reader = new KafkaReader(HeadChecksum.Open(head.Head), MaxStoredElements)
+            {
+                Strings = head.Head.Length > LargeHeadBytes ? [] : null,
+            };
             var header = LevelMark.ReadHeader<EntryHeader>(ref reader);
             var events = new List<TEvent>(Math.Clamp(header.EventCount, 0, reader.Remaining));
             var note = EventFrame.ReadNote(ref reader);

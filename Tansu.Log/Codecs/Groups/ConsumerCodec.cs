@@ -88,10 +88,9 @@ internal static class ConsumerCodec
         Array.ConvertAll(stored.Members, static one => (one.MemberId, one.Target.SelectMany(static run => Keys(run.TopicId, run.Partitions)).ToArray())),
         stored.Dropped));
 
-    public static byte[] WriteState(ConsumerGroup group)
+    public static ReadOnlyMemory<byte> WriteState(ConsumerGroup group)
     {
-        using var writer = new KafkaWriter();
-        EventFrame.WriteVersioned(writer, FormatLevel.Highest, new ConsumerGroupSnapshot
+        var stored = new ConsumerGroupSnapshot
         {
             AssignmentEpoch = group.AssignmentEpoch,
             AssignedAtMs = group.AssignedAtMs,
@@ -101,14 +100,14 @@ internal static class ConsumerCodec
                     new ConsumerGroupSnapshot.Topic { Name = topic.Name, TopicId = topic.Id.Value, PartitionCount = topic.PartitionCount }),
             ],
             Members = [.. group.Members.Select(static one => ToStored(one.Key, one.Value))],
-        });
-        return writer.ToArray();
+        };
+        return KafkaWriter.Encode(writer => EventFrame.WriteVersioned(writer, FormatLevel.Highest, stored));
     }
 
     /// <exception cref="KafkaFormatException">The bytes are damaged.</exception>
     public static GroupKind ReadState(ReadOnlyMemory<byte> bytes)
     {
-        var reader = new KafkaReader(bytes);
+        var reader = new KafkaReader(bytes, maxElements: int.MaxValue) { Strings = [] };
         var stored = EventFrame.Read<ConsumerGroupSnapshot>(ref reader);
         reader.RequireEnd();
         var members = new FSharpMap<string, ConsumerMember>(stored.Members.Select(static one => Tuple.Create(one.MemberId, FromStored(one))));

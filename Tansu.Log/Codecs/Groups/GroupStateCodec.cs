@@ -33,11 +33,13 @@ internal static class GroupStateCodec
 
     public static Group FromStored(ShardSnapshot.Group stored)
     {
+        var metadata = new MetadataCopies();
         return new Group(
             KindOf(stored),
             stored.ProtocolType,
             stored.Generation,
-            new FSharpMap<string, GroupMember>(stored.Members.Select(static member => Tuple.Create(member.MemberId, FromStored(member)))),
+            new FSharpMap<string, GroupMember>(
+                stored.Members.Select(member => Tuple.Create(member.MemberId, FromStored(member, metadata)))),
             stored.Departed,
             FromStored(stored.Offsets),
             stored.EmptySinceMs,
@@ -54,12 +56,12 @@ internal static class GroupStateCodec
     };
 
     /// <summary>Encodes the state of a kind as its own message. The classic state has fields in the group.</summary>
-    private static byte[] StateOf(GroupKind kind) => kind switch
+    private static ReadOnlyMemory<byte> StateOf(GroupKind kind) => kind switch
     {
         GroupKind.Consumers found => ConsumerCodec.WriteState(found.consumers),
         GroupKind.Share share => ShareCodec.Encode(share.share),
         GroupKind.Streams streams => StreamsCodec.WriteState(streams.streams),
-        _ => [],
+        _ => ReadOnlyMemory<byte>.Empty,
     };
 
     private static GroupKind KindOf(ShardSnapshot.Group stored) => stored.Kind switch
@@ -109,14 +111,14 @@ internal static class GroupStateCodec
         CommitBroker = member.CommitBroker,
     };
 
-    private static GroupMember FromStored(ShardSnapshot.Member stored) => new(
+    private static GroupMember FromStored(ShardSnapshot.Member stored, MetadataCopies metadata) => new(
         stored.MemberId,
         stored.InstanceId,
         stored.ClientId,
         stored.ClientHost,
         stored.SessionTimeoutMs,
         stored.RebalanceTimeoutMs,
-        Array.ConvertAll(stored.Protocols, static protocol => new GroupProtocol(protocol.Name, protocol.Metadata.ToArray())),
+        [.. stored.Protocols.Select((one, place) => new GroupProtocol(one.Name, metadata.Copy(place, one.Metadata)))],
         stored.Assignment.ToArray(),
         stored.HasJoined,
         stored.SeenAtEntry,

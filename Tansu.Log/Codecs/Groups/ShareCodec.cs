@@ -112,8 +112,10 @@ internal static class ShareCodec
             ShareAssignedEvent stored => (stored.GroupId, ShareEvent.NewAssigned(
                 stored.Epoch,
                 Array.ConvertAll(stored.Topics, static topic => new ShareTopic(topic.Name, topic.TopicId, topic.PartitionCount)),
-                MapOf(stored.Members, static member => member.MemberId, static member =>
-                    MapOf(member.Assignment, static topic => topic.TopicId, static topic => topic.Partitions)))),
+                MapOf(stored.Members, static member => member.MemberId, static member => MapOf(
+                    member.Assignment,
+                    static topic => topic.TopicId,
+                    static topic => ShareAssignor.shared(topic.Partitions))))),
             ShareTakenEvent stored => (stored.GroupId, ShareEvent.NewTaken(
                 ShardCodec.Key(stored.TopicId, stored.Partition), stored.HolderId, stored.NodeId, stored.StartOffset)),
             ShareSettledEvent stored => (stored.GroupId, ShareEvent.NewSettled(
@@ -140,18 +142,25 @@ internal static class ShareCodec
     };
 
     /// <summary>Encodes the state for a snapshot.</summary>
-    public static byte[] Encode(ShareGroup share)
+    public static ReadOnlyMemory<byte> Encode(ShareGroup share)
     {
-        using var writer = new KafkaWriter();
-        EventFrame.WriteVersioned(writer, FormatLevel.Highest, ToStored(share));
-        return writer.ToArray();
+        var stored = ToStored(share);
+        return KafkaWriter.Encode(writer => EventFrame.WriteVersioned(writer, FormatLevel.Highest, stored));
     }
 
     /// <exception cref="KafkaFormatException">The version is unknown or the bytes are damaged.</exception>
     public static ShareGroup Decode(ReadOnlyMemory<byte> bytes)
     {
-        var reader = new KafkaReader(bytes, maxElements: int.MaxValue);
-        return FromStored(EventFrame.Read<ShareGroupSnapshot>(ref reader));
+        var reader = new KafkaReader(bytes, maxElements: int.MaxValue) { Strings = [] };
+        var stored = EventFrame.Read<ShareGroupSnapshot>(ref reader);
+        var subscriptions = new HashSet<string[]>();
+        foreach (var member in stored.Members)
+        {
+            member.Subscription = ShareState.sharedSubscription(subscriptions, member.Subscription);
+            subscriptions.Add(member.Subscription);
+        }
+
+        return FromStored(stored);
     }
 
     private static ShareGroupSnapshot ToStored(ShareGroup share) => new()
@@ -177,7 +186,12 @@ internal static class ShareCodec
 
     private static ShareGroup FromStored(ShareGroupSnapshot stored) => new(
         MapOf(stored.Members, static member => member.MemberId, static member => new ShareMember(
-            member.RackId, member.Subscription, MapOf(member.Assignment, static topic => topic.TopicId, static topic => topic.Partitions))),
+            member.RackId,
+            member.Subscription,
+            MapOf(
+                member.Assignment,
+                static topic => topic.TopicId,
+                static topic => ShareAssignor.shared(topic.Partitions)))),
         stored.AssignmentEpoch,
         MapOf(stored.Topics, static topic => topic.Name, static topic => new ShareTopic(topic.Name, topic.TopicId, topic.PartitionCount)),
         MapOf(stored.Partitions.GroupBy(static partition => partition.TopicId), static topic => topic.Key, static topic =>
