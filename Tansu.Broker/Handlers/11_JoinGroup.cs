@@ -6,6 +6,7 @@ using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine;
 using Tansu.Engine.Groups;
 
 namespace Tansu.Broker.Handlers;
@@ -42,10 +43,10 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
         var error = await context.GuardWaitAsync(
             async token =>
             {
-                var join = ToJoin(context, request, shard.Replica.NowMs);
-                await RemoveAbandonedAsync(context, shard.Groups, request.GroupId, join);
-                var reply = await shard.Groups.JoinAsync(
-                    request.GroupId, join, broker.Settings.CoordinatorTimeout, token, context.EndConnection);
+                var joining = await JoinAsync(context, request, shard, token);
+                request.Protocols = [];
+                context.ReleaseRequest();
+                var reply = await joining;
                 response = reply switch
                 {
                     GroupReply.JoinAccepted joined => Describe(joined.joined),
@@ -117,6 +118,16 @@ internal sealed class JoinGroupHandler(GroupAccess broker) : Handler<JoinGroupRe
             Array.ConvertAll(request.Protocols, static protocol => new GroupProtocol(protocol.Name, protocol.Metadata.ToArray())),
             requiresKnownMemberId: context.Version >= FirstVersionWithKnownMemberId,
             canSkipAssignment: context.Version >= FirstVersionWithSkippedAssignment);
+    }
+
+    /// <summary>Submits the join. A method of its own, so that no waiting task keeps the copied metadata.</summary>
+    private async Task<Task<GroupReply>> JoinAsync(
+        RequestContext context, JoinGroupRequest request, ClusterShard shard, CancellationToken token)
+    {
+        var join = ToJoin(context, request, shard.Replica.NowMs);
+        await RemoveAbandonedAsync(context, shard.Groups, request.GroupId, join);
+        return await shard.Groups.JoinAsync(
+            request.GroupId, join, broker.Settings.CoordinatorTimeout, token, context.EndConnection);
     }
 
     /// <summary>

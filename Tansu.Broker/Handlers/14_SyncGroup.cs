@@ -37,18 +37,15 @@ internal sealed class SyncGroupHandler(GroupAccess broker) : Handler<SyncGroupRe
             return new SyncGroupResponse { ErrorCode = ErrorCode.InvalidGroupId };
         }
 
-        var sync = new GroupSync(
-            request.MemberId,
-            request.GroupInstanceId,
-            request.GenerationId,
-            request.ProtocolType,
-            request.ProtocolName,
-            Array.ConvertAll(request.Assignments, static given => (given.MemberId, given.Assignment.ToArray())));
         SyncGroupResponse? response = null;
         var error = await context.GuardWaitAsync(
             async token =>
             {
-                var progress = await shard.Groups.SyncAsync(request.GroupId, sync, broker.Settings.CoordinatorTimeout, token);
+                var syncing = await shard.Groups.SyncAsync(
+                    request.GroupId, ToSync(request), broker.Settings.CoordinatorTimeout, token);
+                request.Assignments = [];
+                context.ReleaseRequest();
+                var progress = await syncing;
                 response = progress switch
                 {
                     SyncProgress.IsAssigned assigned => new SyncGroupResponse
@@ -64,4 +61,12 @@ internal sealed class SyncGroupHandler(GroupAccess broker) : Handler<SyncGroupRe
             });
         return response ?? new SyncGroupResponse { ErrorCode = error };
     }
+
+    private static GroupSync ToSync(SyncGroupRequest request) => new(
+        request.MemberId,
+        request.GroupInstanceId,
+        request.GenerationId,
+        request.ProtocolType,
+        request.ProtocolName,
+        Array.ConvertAll(request.Assignments, static given => (given.MemberId, given.Assignment.ToArray())));
 }

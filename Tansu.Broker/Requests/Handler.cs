@@ -163,6 +163,7 @@ internal abstract class Handler<TRequest, TResponse> : Handler
             }
         }
 
+        costBytes += MessageBudget.CopiedBytesOf(ApiKey, context.Length);
         if (costBytes > MessageBudget.FreeBytes)
         {
             var budget = messages.For(ApiKey, costBytes);
@@ -248,7 +249,7 @@ internal abstract class Handler<TRequest, TResponse> : Handler
     /// <summary>Waits for memory with only the request's bytes, and then reads them again.</summary>
     private ValueTask<Reply?> RespondLaterAsync(
         RequestContext context, ReadOnlyMemory<byte> body, ByteBudget budget, long costBytes) =>
-        context.StartWithMemoryAsync(HeldMemory.TakeAsync(budget, costBytes, context.ClientGone), () =>
+        context.StartWithMemoryAsync(HeldMemory.TakeSmallestFirstAsync(budget, costBytes, context.ClientGone), () =>
         {
             var reader = new KafkaReader(body);
             return RespondAsync(context, TRequest.Read(ref reader, context.Version));

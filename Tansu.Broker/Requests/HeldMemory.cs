@@ -18,6 +18,15 @@ internal sealed class HeldMemory(ByteBudget budget, long bytes) : IDisposable
         return new HeldMemory(budget, bytes);
     }
 
+    /// <summary>Waits likewise, but may overtake larger requests, so that a crowd of them delays no other.</summary>
+    /// <exception cref="OperationCanceledException">The token was cancelled first.</exception>
+    public static async ValueTask<HeldMemory> TakeSmallestFirstAsync(
+        ByteBudget budget, long bytes, CancellationToken cancellationToken)
+    {
+        await budget.HoldAsync(bytes, rank: -bytes, cancellationToken);
+        return new HeldMemory(budget, bytes);
+    }
+
     /// <summary>Gives back all bytes above this number.</summary>
     public void ShrinkTo(long keptBytes)
     {

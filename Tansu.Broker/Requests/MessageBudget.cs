@@ -29,7 +29,7 @@ internal sealed class MessageBudget(long limitBytes)
     private readonly ByteBudget _wide = new(limitBytes);
     private readonly ByteBudget _narrow = new(limitBytes / 4);
 
-    // Fetches and members of groups wait on purpose. Producers must not wait behind them.
+    // Fetches wait on purpose, and the members of a group join all at once. Producers must not wait behind them.
     private readonly ByteBudget _narrowFetches = new(limitBytes / 2);
     private readonly ByteBudget _rebalances = new(limitBytes / 8);
 
@@ -58,6 +58,10 @@ internal sealed class MessageBudget(long limitBytes)
 
     /// <summary>The memory of an item of a response that has a name.</summary>
     public static long ItemOf(string? name) => ItemBytes + BytesOf(name);
+
+    /// <summary>The bytes that a request's command copies, which <see cref="KafkaReader.CostBytes"/> omits.</summary>
+    public static int CopiedBytesOf(short apiKey, int length) =>
+        apiKey is ApiKeys.JoinGroup or ApiKeys.SyncGroup ? length : 0;
 
     /// <summary>The budget for a request with this <see cref="KafkaReader.CostBytes"/>.</summary>
     public ByteBudget For(short apiKey, long costBytes) => apiKey switch

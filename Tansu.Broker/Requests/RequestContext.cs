@@ -142,6 +142,9 @@ internal sealed class RequestContext(
         {
             RequestMemory = await memory;
             reply = start();
+
+            // The function refers to the request's bytes, which the handler may release long before its reply.
+            start = null!;
         }
         catch
         {
@@ -205,6 +208,16 @@ internal sealed class RequestContext(
         var excess = isRefusable ? quota.TryRecord(partitions) : quota.Record(partitions);
         Connection.HoldBack(excess);
         return !isRefusable || excess == TimeSpan.Zero;
+    }
+
+    /// <summary>
+    /// Gives the request's memory back before a long wait, such as for a rebalance. The handler must first drop all
+    /// slices of the request's bytes.
+    /// </summary>
+    public void ReleaseRequest()
+    {
+        RequestMemory?.Dispose();
+        frame?.Dispose();
     }
 
     /// <summary>Leaves the request's memory to the garbage collector, because the store may still read it.</summary>

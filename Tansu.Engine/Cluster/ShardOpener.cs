@@ -133,6 +133,7 @@ internal sealed class ShardOpener(
             IsCopy = () => IsCopy,
             IsPausedAsync = (group, timeout) => CatalogLog?.IsPausedAsync(group, replica.NowMs, timeout) ?? new(false),
             IsShared = store.Limits.IsShared,
+            StateBytes = replicaOptions.StateBudget.CapacityBytes,
             StoreTimeout = options.StoreTimeout,
             TimeProvider = options.TimeProvider,
             OnNotice = options.OnNotice,

@@ -29,6 +29,8 @@ public sealed class GroupCoordinator
     private readonly ShardReplica _replica;
     private readonly GroupCoordinatorOptions _options;
     private readonly GroupTimer _timer;
+    private readonly LargeGroups _largeGroups;
+    private readonly LargeHeartbeats _largeHeartbeats;
     private readonly ChangeWaiters<string> _waiters = new();
     private readonly OwnMarks _marks = new();
 
@@ -51,6 +53,8 @@ public sealed class GroupCoordinator
         _replica = replica;
         _options = options;
         _timer = new GroupTimer(options);
+        _largeGroups = new LargeGroups(options);
+        _largeHeartbeats = new LargeHeartbeats(options.TimeProvider);
         _nonce = options.Random.NextInt64();
         Job = new Job("groups", _ => RunAsync())
         {
@@ -117,18 +121,19 @@ public sealed class GroupCoordinator
         return reply;
     }
 
-    /// <summary>
-    /// Adds a member (JoinGroup), and waits until a generation with it has started or the group has removed it.
-    /// </summary>
+    /// <summary>Adds a member (JoinGroup). Completes when the request's metadata is no longer needed.</summary>
     /// <param name="groupId">The group.</param>
     /// <param name="join">The member's request.</param>
     /// <param name="timeout">The longest time to wait for the store.</param>
     /// <param name="cancellationToken">Cancelled when the member no longer waits.</param>
     /// <param name="disconnect">Has the client's connection closed after the reply.</param>
-    /// <returns><c>JoinRefused</c> or <c>JoinAccepted</c>.</returns>
+    /// <returns>
+    /// The wait until a generation with the member has started (<c>JoinAccepted</c>), or the group has rejected or
+    /// removed the member (<c>JoinRefused</c>).
+    /// </returns>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     /// <exception cref="OperationCanceledException">The member no longer waits, or the broker stops.</exception>
-    public async Task<GroupReply> JoinAsync(
+    public async Task<Task<GroupReply>> JoinAsync(
         string groupId,
         GroupJoin join,
         TimeSpan timeout,
@@ -143,7 +148,7 @@ public sealed class GroupCoordinator
             })
         {
             // A new member id promises nothing, so it needs no read. The JoinGroup with that id is judged in full.
-            return withId;
+            return Task.FromResult<GroupReply>(withId);
         }
 
         if (GroupRejoin.joinDelayMs(_replica.NowMs, join, Known(groupId)) is > 0 and var delayMs)
@@ -151,43 +156,38 @@ public sealed class GroupCoordinator
             await Task.Delay(TimeSpan.FromMilliseconds(delayMs), _options.TimeProvider, cancellationToken);
         }
 
-        var reply = await AskUnlessPausedAsync(groupId, command, timeout, disconnect);
-        if (reply is not GroupReply.JoinAwaits awaits)
+        if (await RejectIfPausedAsync(groupId, command, timeout) is { } rejection)
         {
-            if (reply is GroupReply.JoinAccepted joined)
-            {
-                Hear(groupId, joined.joined.MemberId);
-            }
-
-            return reply;
+            return AfterPauseAsync(groupId, rejection, timeout, disconnect);
         }
 
-        using var alive = Hold(groupId, awaits.memberId, isInLog: true);
-        var outcome = await WaitAsync(groupId, group => GroupModule.joinProgress(awaits.memberId, join.InstanceId, awaits.generation, group) switch
+        var reply = await AskAsync(groupId, command, timeout);
+        if (reply is GroupReply.JoinAwaits awaits)
         {
-            JoinProgress.HasJoinedGroup joined => GroupReply.NewJoinAccepted(joined.joined),
-            JoinProgress.JoinFailed failed => GroupReply.NewJoinRefused(failed.refusal, awaits.memberId),
-            _ => null,
-        }, cancellationToken);
-        if (outcome is GroupReply.JoinAccepted accepted)
-        {
-            _timer.AwaitSync(groupId, awaits.memberId, accepted.joined.Generation);
+            return AwaitGenerationAsync(groupId, awaits, join.InstanceId, cancellationToken);
         }
 
-        return outcome;
+        if (reply is GroupReply.JoinAccepted joined)
+        {
+            Hear(groupId, joined.joined.MemberId);
+        }
+
+        return Task.FromResult(reply);
     }
 
-    /// <summary>
-    /// Waits for a member's assignment (SyncGroup), until the leader has sent it or a new rebalance has begun.
-    /// </summary>
+    /// <summary>Receives a SyncGroup. Completes when the request's assignments are no longer needed.</summary>
     /// <param name="groupId">The group.</param>
     /// <param name="sync">The member's request.</param>
     /// <param name="timeout">The longest time to wait for the store.</param>
     /// <param name="cancellationToken">Cancelled when the member no longer waits.</param>
-    /// <returns><c>IsAssigned</c> or <c>SyncFailed</c>.</returns>
+    /// <returns>
+    /// The wait until the leader has sent the assignments (<c>IsAssigned</c>), or a new rebalance has begun
+    /// (<c>SyncFailed</c>).
+    /// </returns>
     /// <exception cref="TimeoutException">The store did not answer in time.</exception>
     /// <exception cref="OperationCanceledException">The member no longer waits, or the broker stops.</exception>
-    public async Task<SyncProgress> SyncAsync(string groupId, GroupSync sync, TimeSpan timeout, CancellationToken cancellationToken)
+    public async Task<Task<SyncProgress>> SyncAsync(
+        string groupId, GroupSync sync, TimeSpan timeout, CancellationToken cancellationToken)
     {
         using var alive = Hold(groupId, sync.MemberId, isInLog: false);
         _timer.NoteSync(groupId, sync.MemberId, sync.Generation);
@@ -202,14 +202,9 @@ public sealed class GroupCoordinator
             await AskAsync(groupId, GroupCommand.NewSync(sync), timeout);
         }
 
-        return await WaitAsync(groupId, group => GroupModule.syncProgress(sync, group) switch
-        {
-            { IsStillSyncing: true } => null,
-
-            // The member has become leader because the old leader has left, which also began a new rebalance.
-            { IsBringsAssignment: true } => SyncProgress.NewSyncFailed(Refusal.RebalanceInProgress),
-            var progress => progress,
-        }, cancellationToken);
+        var waiting = new GroupSync(
+            sync.MemberId, sync.InstanceId, sync.Generation, sync.ProtocolType, sync.ProtocolName, assignments: []);
+        return AwaitAssignmentAsync(groupId, waiting, cancellationToken);
     }
 
     /// <summary>
@@ -256,7 +251,10 @@ public sealed class GroupCoordinator
 
         var isMember = Known(groupId).Members.ContainsKey(memberId);
         var command = ((GroupHeartbeat.Submits)judged).command;
-        var reply = await AskUnlessPausedAsync(groupId, command, timeout, disconnect);
+        var reply = await RejectIfPausedAsync(groupId, command, timeout) is { } rejection
+            ? await AfterPauseAsync(groupId, rejection, timeout, disconnect)
+            : await _largeHeartbeats.AskAsync(
+                ShardCommand.NewAskGroup(groupId, command), timeout, () => AskAsync(groupId, command, timeout));
         Hear(groupId, memberId, isInLog: !isMember);
         return _options.IsCopy() ? RememberedIds.heartbeatReplyInCopy(command, reply) : reply;
     }
@@ -279,6 +277,7 @@ public sealed class GroupCoordinator
         {
             if (events[index] is ShardEvent.GroupChanged happened)
             {
+                _largeGroups.Notice(happened, _replica.Current);
                 changed ??= [];
                 if (!changed.TryGetValue(happened.groupId, out var members))
                 {
@@ -326,31 +325,65 @@ public sealed class GroupCoordinator
         Job.Wake();
     }
 
+    /// <summary>Rejects a command that may add a member if a restore keeps the group empty; otherwise null.</summary>
+    private async Task<GroupReply?> RejectIfPausedAsync(string groupId, GroupCommand command, TimeSpan timeout) =>
+        await _options.IsPausedAsync(Known(groupId), timeout)
+        && _replica.Preview(ShardCommand.NewAskGroup(groupId, command)) is ShardReply.GroupAnswered unpaused
+            ? GroupPause.rejection(command, unpaused.reply)
+            : null;
+
     /// <summary>
-    /// Submits a command that may add a member. If a restore keeps the group empty, waits for its end, and makes the
-    /// client reconnect and retry. Java's consumer refreshes its metadata only for such a reason, and would otherwise
-    /// keep the id and the partitions of the replaced topic.
+    /// Waits for the end of a restore, and makes the client reconnect and retry. Java's consumer refreshes its metadata
+    /// only for such a reason, and would otherwise keep the id and the partitions of the replaced topic.
     /// </summary>
-    private async Task<GroupReply> AskUnlessPausedAsync(
-        string groupId, GroupCommand command, TimeSpan timeout, Action? disconnect)
+    private async Task<GroupReply> AfterPauseAsync(
+        string groupId, GroupReply rejection, TimeSpan timeout, Action? disconnect)
     {
-        if (await _options.IsPausedAsync(Known(groupId), timeout)
-            && _replica.Preview(ShardCommand.NewAskGroup(groupId, command)) is ShardReply.GroupAnswered unpaused
-            && GroupPause.rejection(command, unpaused.reply) is { } rejection)
+        disconnect?.Invoke();
+        var begun = _options.TimeProvider.GetTimestamp();
+        do
         {
-            disconnect?.Invoke();
-            var begun = _options.TimeProvider.GetTimestamp();
-            do
-            {
-                await Task.Delay(PausePollInterval, _options.TimeProvider);
-            }
-            while (!_isStopping
-                && _options.TimeProvider.GetElapsedTime(begun) < MaxWaitInPause
-                && await _options.IsPausedAsync(Known(groupId), timeout));
-            return rejection;
+            await Task.Delay(PausePollInterval, _options.TimeProvider);
+        }
+        while (!_isStopping
+            && _options.TimeProvider.GetElapsedTime(begun) < MaxWaitInPause
+            && await _options.IsPausedAsync(Known(groupId), timeout));
+        return rejection;
+    }
+
+    private async Task<GroupReply> AwaitGenerationAsync(
+        string groupId, GroupReply.JoinAwaits awaits, string? instanceId, CancellationToken cancellationToken)
+    {
+        using var alive = Hold(groupId, awaits.memberId, isInLog: true);
+        var outcome = await WaitAsync(groupId, Answer, cancellationToken);
+        if (outcome is GroupReply.JoinAccepted accepted)
+        {
+            _timer.AwaitSync(groupId, awaits.memberId, accepted.joined.Generation);
         }
 
-        return await AskAsync(groupId, command, timeout);
+        return outcome;
+
+        GroupReply? Answer(Group group) =>
+            GroupModule.joinProgress(awaits.memberId, instanceId, awaits.generation, group) switch
+            {
+                JoinProgress.HasJoinedGroup joined => GroupReply.NewJoinAccepted(joined.joined),
+                JoinProgress.JoinFailed failed => GroupReply.NewJoinRefused(failed.refusal, awaits.memberId),
+                _ => null,
+            };
+    }
+
+    private async Task<SyncProgress> AwaitAssignmentAsync(
+        string groupId, GroupSync sync, CancellationToken cancellationToken)
+    {
+        using var alive = Hold(groupId, sync.MemberId, isInLog: false);
+        return await WaitAsync(groupId, group => GroupModule.syncProgress(sync, group) switch
+        {
+            { IsStillSyncing: true } => null,
+
+            // The member has become leader because the old leader has left, which also began a new rebalance.
+            { IsBringsAssignment: true } => SyncProgress.NewSyncFailed(Refusal.RebalanceInProgress),
+            var progress => progress,
+        }, cancellationToken);
     }
 
     /// <summary>The members that an event shows alive, and whether this broker has heard that earlier.</summary>

@@ -41,6 +41,9 @@ public sealed record GroupCoordinatorOptions
     /// <summary>The longest time that background commands wait for the store.</summary>
     public TimeSpan StoreTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
+    /// <summary>The most memory for the states of all logs. The log names a group that takes much of it.</summary>
+    public long StateBytes { get; init; } = long.MaxValue;
+
     /// <summary>Source of the random number that identifies this broker process; replaced in simulations.</summary>
     public Random Random { get; init; } = Random.Shared;
 

@@ -428,7 +428,7 @@ let private joinAlone (cluster: Cluster) (group: string) =
             CanSkipAssignment = false
         }
 
-        match! groups.JoinAsync(group, join, patience, CancellationToken.None) with
+        match! groups.JoinAsync(group, join, patience, CancellationToken.None).Unwrap() with
         | JoinAccepted joined ->
             let sync: GroupSync = {
                 MemberId = joined.MemberId
@@ -439,7 +439,7 @@ let private joinAlone (cluster: Cluster) (group: string) =
                 Assignments = [||]
             }
 
-            let! _ = groups.SyncAsync(group, sync, patience, CancellationToken.None)
+            let! _ = groups.SyncAsync(group, sync, patience, CancellationToken.None).Unwrap()
             return joined.MemberId
         | _ -> return failtest "it was not let in"
     }

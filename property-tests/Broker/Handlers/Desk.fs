@@ -85,7 +85,7 @@ type Desk private (broker: BrokerCore, handlers: ApiTable, stopping: Cancellatio
     let connection =
         ConnectionInfo(1L, "test", "outside", stopping.Token, TimeProvider = broker.TimeProvider)
 
-    let budget = RequestBudget(NetworkOptions())
+    let mutable budget = RequestBudget(NetworkOptions())
     let mutable disconnects = 0
 
     /// Connects to a broker that has been started.
@@ -137,6 +137,11 @@ type Desk private (broker: BrokerCore, handlers: ApiTable, stopping: Cancellatio
 
     member _.Broker = broker
     member _.Handlers = handlers
+
+    /// The memory for the bytes of requests. Each connection has its own, unless a test shares one.
+    member _.Requests
+        with get () = budget
+        and set value = budget <- value
 
     /// Number of replies after which a real connection would have been closed.
     member _.Disconnects = disconnects

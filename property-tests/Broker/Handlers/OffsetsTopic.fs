@@ -5,6 +5,7 @@ module Tansu.PropertyTests.Handlers.OffsetsTopic
 open System
 open System.Collections.Immutable
 open System.Threading
+open System.Threading.Tasks
 open Expecto
 open Tansu.Engine.Groups
 open Tansu.Log
@@ -469,7 +470,7 @@ let private expiring =
             let! unread = desk.Create("u", 1, [])
             let coordinator = desk.Broker.Cluster.Shards[0].Groups
             let join = { GroupGiven.newcomer "m" with SessionTimeoutMs = 600_000 }
-            let! _ = coordinator.JoinAsync("g", join, patience, CancellationToken.None)
+            let! _ = coordinator.JoinAsync("g", join, patience, CancellationToken.None).Unwrap()
 
             let sync: GroupSync = {
                 MemberId = "m"
@@ -480,7 +481,7 @@ let private expiring =
                 Assignments = [||]
             }
 
-            let! _ = coordinator.SyncAsync("g", sync, patience, CancellationToken.None)
+            let! _ = coordinator.SyncAsync("g", sync, patience, CancellationToken.None).Unwrap()
 
             let offsets = [
                 for id in [ kept; unread ] ->

@@ -64,6 +64,7 @@ let tests =
         GroupMarks.tests
         StreamsGroups.tests
         ConsumerGroups.tests
+        LargeGroups.tests
         GroupPauses.tests
         GroupRejoins.tests
         ShareQueues.tests
