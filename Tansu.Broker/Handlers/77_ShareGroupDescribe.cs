@@ -56,23 +56,23 @@ internal sealed class ShareGroupDescribeHandler(GroupAccess broker) : Handler<Sh
         GroupMember session,
         ShareMember member,
         Func<ShareTopic, int[], ShareGroupDescribeResponse.TopicPartition> itemOf) => new()
-    {
-        MemberId = session.MemberId,
-        RackId = member.ShareRackId,
-        MemberEpoch = share.SharedAtEpoch,
-        ClientId = session.ClientId,
-        ClientHost = session.ClientHost,
-        SubscribedTopicNames = member.ShareSubscription,
-        Assignment = new()
         {
-            TopicPartitions =
-            [
-                .. from topic in share.SharedTopics.Values
-                   where member.ShareAssignment.ContainsKey(topic.SharedId)
-                   select itemOf(topic, member.ShareAssignment[topic.SharedId]),
-            ],
-        },
-    };
+            MemberId = session.MemberId,
+            RackId = member.ShareRackId,
+            MemberEpoch = share.SharedAtEpoch,
+            ClientId = session.ClientId,
+            ClientHost = session.ClientHost,
+            SubscribedTopicNames = member.ShareSubscription,
+            Assignment = new()
+            {
+                TopicPartitions =
+                [
+                    .. from topic in share.SharedTopics.Values
+                       where member.ShareAssignment.ContainsKey(topic.SharedId)
+                       select itemOf(topic, member.ShareAssignment[topic.SharedId]),
+                ],
+            },
+        };
 
     private ShareGroupDescribeResponse.Group Describe(RequestContext context, ShareGroupDescribeRequest request, string groupId, ErrorCode code)
     {

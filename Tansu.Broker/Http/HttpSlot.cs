@@ -21,7 +21,7 @@ internal enum HttpWait
 }
 
 /// <summary>
-/// One connection's share of an HTTP port: who holds it, and what it waits for. The port may read and evict it from any
+/// A connection's share of an HTTP port: who holds it, and what it waits for. The port may read and evict it from any
 /// thread. All else belongs to the connection's current request.
 /// </summary>
 #pragma warning disable CA1001 // The source has no timer, and the port may evict a slot that has just ended.

@@ -127,7 +127,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
         await ReleaseAsync(session);
     }
 
-    private static Task ReleaseAsync(ShareSession session) => SideBySide.RunAsync(
+    private static Task<ShareAnswer[]> ReleaseAsync(ShareSession session) => SideBySide.RunAsync(
         session.Used, partition => session.Shares.AskAsync(session.Ask(partition) with { ReleasesAll = true }));
 
     private void Remove(ShareSession session)

@@ -26,7 +26,7 @@ type StateHolder = {
     HeldWords: string list
     /// The number of things.
     HeldCount: int
-    /// Their memory, in bytes.
+    /// The memory of the things, in bytes.
     HeldBytes: int64
     /// The name of one of them.
     HeldExample: string

@@ -130,7 +130,8 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
     /// <param name="parts">The parts of the state that the command enlarges.</param>
     /// <param name="growth">The memory that the command adds.</param>
     /// <param name="unpublished">The memory that the commands before it in its round add.</param>
-    internal StateFullException? Judge(Precedence precedence, StatePart[] parts, StateSize growth, StateSize unpublished)
+    internal StateFullException? Judge(
+        Precedence precedence, StatePart[] parts, StateSize growth, StateSize unpublished)
     {
         if (precedence == Precedence.Upkeep || growth is { IndexBytes: <= 0, LastingBytes: <= 0 })
         {

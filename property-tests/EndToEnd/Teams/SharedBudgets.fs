@@ -1,4 +1,4 @@
-/// One team fills each shared budget, while another team and the operator go on working.
+/// A team fills each shared budget, while another team and the operator go on working.
 module Tansu.PropertyTests.EndToEnd.SharedBudgets
 
 open System

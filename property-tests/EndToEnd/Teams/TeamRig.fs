@@ -124,7 +124,8 @@ type SharedCluster() =
             for line in
                 [
                     $"user create {team} --password-file {file}"
-                    $"acl create {team} --operation all --topic {team}. --group {team}. --transactional-id {team}. --prefixed"
+                    $"acl create {team} --operation all --prefixed --topic {team}. --group {team}. \
+                      --transactional-id {team}."
                     $"topic create {team}.events --partitions 100"
                 ] do
                 let ran = operate line

@@ -1,4 +1,4 @@
-/// One user fills the registry's port by mistake, and another user's requests are still served.
+/// A user fills the registry's port by mistake, and another user's requests are still served.
 module Tansu.PropertyTests.Host.SharedPorts
 
 open System
