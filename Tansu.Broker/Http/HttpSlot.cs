@@ -16,7 +16,10 @@ internal enum HttpWait
     /// <summary>A failed login is being delayed.</summary>
     Login,
 
-    /// <summary>An authenticated request waits for its user's quota or for a place.</summary>
+    /// <summary>An authenticated request is being delayed, because its user exceeds a quota.</summary>
+    Quota,
+
+    /// <summary>An authenticated request waits for a place.</summary>
     Turn,
 }
 
@@ -48,6 +51,9 @@ internal sealed class HttpSlot(IPAddress address, TimeProvider clock)
     /// <summary>Whether the connection must close after its current response.</summary>
     public bool IsEvicted => _evicted.IsCancellationRequested;
 
+    /// <summary>The timestamp of the last response before any eviction; the minimum if there was none.</summary>
+    public long ServedAt { get; private set; } = long.MinValue;
+
     /// <summary>Whether the current request holds a place.</summary>
     public bool IsAdmitted => _place is not null;
 
@@ -67,6 +73,9 @@ internal sealed class HttpSlot(IPAddress address, TimeProvider clock)
 
     /// <summary>Keeps a place until <see cref="EndRequest"/>.</summary>
     public void Admit(IDisposable place) => _place = place;
+
+    /// <summary>Notes that a response has been sent.</summary>
+    public void NoteResponse() => ServedAt = IsEvicted ? ServedAt : clock.GetTimestamp();
 
     /// <summary>Gives back the request's place, after its response has been sent.</summary>
     public void EndRequest()

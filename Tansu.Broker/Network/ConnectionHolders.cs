@@ -7,13 +7,13 @@ namespace Tansu.Broker.Network;
 internal readonly record struct ConnectionHolder(string User, string Address, string ClientId)
 {
     /// <summary>The parts, from the most general one.</summary>
-    public string[] Path => [User, Address, ClientId];
+    public string[] Path => [User, ClientId, Address];
 
     /// <summary>Whether the client has not authenticated.</summary>
     public bool IsAnonymous => User == ConnectionInfo.Anonymous;
 }
 
-/// <summary>Counts connections by user, within a user by address, and there by client id. Not thread-safe.</summary>
+/// <summary>Counts connections by user, within a user by client id, and there by address. Not thread-safe.</summary>
 internal sealed class ConnectionHolders
 {
     private readonly Node _root = new("");
@@ -69,14 +69,16 @@ internal sealed class ConnectionHolders
     /// </summary>
     public Connection? FindDisplaced(ConnectionHolder newcomer)
     {
+        // Evening out small holders would leave each consumer with one of the two connections that it needs.
+        var leastCount = Math.Max(4, Count / 8);
         var node = _root;
-        foreach (var name in newcomer.Path)
+        foreach (var name in newcomer.IsAnonymous ? newcomer.Path : [newcomer.User])
         {
             var own = node.Children.GetValueOrDefault(name);
             var largest = node == _root && newcomer.IsAnonymous ? own : node.Largest;
-            if (largest?.Count > (own?.Count ?? 0) + 1)
+            if (largest?.Count >= Math.Max(leastCount, (own?.Count ?? 0) + 2))
             {
-                // Unauthenticated clients and the clients of one address may belong to several teams.
+                // Unauthenticated clients may belong to several teams, even with the same client id.
                 var isUser = node == _root && largest.Name != ConnectionInfo.Anonymous;
                 return (isUser ? largest : largest.LargestLeaf).All
                     .MaxBy(static one => (!one.IsBusy, one.Wire.SinceActivity));
@@ -96,15 +98,16 @@ internal sealed class ConnectionHolders
     /// <summary>Names the largest holder in a sentence; null without connections.</summary>
     public string? DescribeLargest()
     {
-        if (_root.Largest is not { Largest: { Largest: { } client } address } user)
+        if (_root.Largest is not { Largest: { Largest: { } address } client } user)
         {
             return null;
         }
 
-        var origin = $"{address.Name} with client id '{client.Name}'";
+        var origin = $"{address.Count} of them from {address.Name}";
         return user.Name == ConnectionInfo.Anonymous
-            ? $"The largest holder is at {origin}: {client.Count} of {Count} connections."
-            : $"The largest holder is {user.Name}: {user.Count} of {Count} connections, {client.Count} from {origin}.";
+            ? $"The largest holder is the client id '{client.Name}': {client.Count} of {Count} connections, {origin}."
+            : $"The largest holder is {user.Name}: {user.Count} of {Count} connections, {origin} with the client id "
+                + $"'{client.Name}'.";
     }
 
     private sealed class Node(string name)

@@ -163,28 +163,35 @@ module StateHolders =
         |> List.indexed
         |> List.forall (fun (depth, word) -> wordAt depth name = word)
 
+    /// The kind and the name of a part. The name of a topic that is newer than the census is empty.
+    let private resolve (census: StateCensus) (part: StatePart) =
+        let nameOf topicId =
+            match census.CensusCatalog.TopicsById.TryGetValue topicId with
+            | true, topic -> topic.Name
+            | _ -> ""
+
+        match part with
+        | StatePart.Topic name -> HolderKind.Topics, name
+        | StatePart.Partitions topicId -> HolderKind.Topics, nameOf topicId
+        | StatePart.Producers topicId -> HolderKind.Producers, nameOf topicId
+        | StatePart.Group groupId -> HolderKind.Groups, groupId
+        | StatePart.Transaction id -> HolderKind.Transactions, id
+        | StatePart.Subject name -> HolderKind.Subjects, name
+
     /// The memory of the largest holder that a command enlarges; 0 if none of them is listed.
     let bytesHeld (census: StateCensus) (parts: StatePart[]) =
-        let ofName kind name =
+        let ofPart part =
+            let kind, name = resolve census part
+
             census.LargeHolders
-            |> Array.tryFind (fun holder -> holder.HeldKind = kind && covers holder name)
+            |> Array.tryFind (fun holder -> name <> "" && holder.HeldKind = kind && covers holder name)
             |> Option.fold (fun _ holder -> holder.HeldBytes) 0L
 
-        let ofTopic kind topicId =
-            match census.CensusCatalog.TopicsById.TryGetValue topicId with
-            | true, topic -> ofName kind topic.Name
-            | _ -> 0L
-
-        let ofPart part =
-            match part with
-            | StatePart.Topic name -> ofName HolderKind.Topics name
-            | StatePart.Partitions topicId -> ofTopic HolderKind.Topics topicId
-            | StatePart.Producers topicId -> ofTopic HolderKind.Producers topicId
-            | StatePart.Group groupId -> ofName HolderKind.Groups groupId
-            | StatePart.Transaction id -> ofName HolderKind.Transactions id
-            | StatePart.Subject name -> ofName HolderKind.Subjects name
-
         parts |> Array.fold (fun most part -> max most (ofPart part)) 0L
+
+    /// Hashes the first word of a part's name, to tell teams apart until the next census.
+    let bucketOf (census: StateCensus) (bucketCount: int) (part: StatePart) =
+        resolve census part |> snd |> wordAt 0 |> Placement.shardOfKey bucketCount
 
     /// The user who has last created one of a holder's topics, as far as the audit trail reaches back.
     let creatorOf (census: StateCensus) (holder: StateHolder) =

@@ -20,6 +20,9 @@ internal sealed class HttpPort : IAsyncDisposable
 {
     private const int Backlog = 512;
 
+    /// <summary>A limit per address from this value is meant for Kafka's clients. Bursts above it only queue.</summary>
+    private const int MinQueuingLimit = 64;
+
     // Accepting fails mostly for lack of file descriptors. Wait before the next try, which would otherwise keep a core
     // busy.
     private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(100);
@@ -45,7 +48,7 @@ internal sealed class HttpPort : IAsyncDisposable
     {
         _tls = address.Encrypts ? tls ?? throw new ListenException($"{flag}: TLS needs a certificate") : null;
         _socket = ListenSocket.Bind(address.Endpoint, Backlog, flag);
-        _addresses = new AddressCounts(maxPerAddress);
+        _addresses = new AddressCounts(maxPerAddress < MinQueuingLimit ? maxPerAddress : int.MaxValue);
         _complaints = new RateLimitedLog(log, timeProvider);
         _timeProvider = timeProvider;
         var port = ((IPEndPoint)_socket.LocalEndPoint!).Port;

@@ -24,9 +24,11 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
     private const long HeapBytesPerConnection = 2 * 1024 * 1024;
 
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(10);
-    private static readonly TimeSpan ClientGrace = TimeSpan.FromSeconds(1);
 
-    /// <summary>A port's only user keeps its queue for this long, which is about when clients time out.</summary>
+    /// <summary>A port that finishes no request for this long is stalled. Until then, a full port only queues.</summary>
+    private static readonly TimeSpan StallTime = TimeSpan.FromSeconds(1);
+
+    /// <summary>A port's only user keeps its queue during a stall this long, about as long as clients wait.</summary>
     private static readonly TimeSpan LoneUserGrace = TimeSpan.FromSeconds(10);
 
     /// <summary>A port counts as shared for this long after requests of two holders.</summary>
@@ -40,6 +42,7 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
     private readonly Dictionary<HttpSlot, Action?> _slots = [];
     private string? _lastHolder;
     private long? _sharedAt;
+    private long _servedAt = clock.GetTimestamp();
 
     /// <summary>The limit for a heap.</summary>
     public static int LimitFor(long heapBytes) =>
@@ -81,6 +84,7 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
         lock (_lock)
         {
             _slots.Remove(slot);
+            _servedAt = Math.Max(_servedAt, slot.ServedAt);
         }
 
         _free.Release();
@@ -116,15 +120,17 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
             counts = _slots.Keys.CountBy(static slot => slot.Holder).ToDictionary();
             var isShared = _sharedAt is { } at && clock.GetElapsedTime(at) < SharedFor;
             var most = counts.Values.DefaultIfEmpty().Max();
+            var stall = clock.GetElapsedTime(_servedAt);
+            bool IsStalled(HttpSlot slot, TimeSpan time) => stall >= time && slot.Waited >= time;
             chosen = _slots.Keys
                 .Where(slot => !slot.IsEvicted && slot.Wait switch
                 {
-                    HttpWait.Client => slot.Waited >= ClientGrace,
-                    HttpWait.Login => slot.Waited >= _grace,
+                    HttpWait.Client => IsStalled(slot, StallTime),
+                    HttpWait.Login or HttpWait.Quota => slot.Waited >= _grace,
 
                     // Many clients with a few requests each are ordinary load, which only has to queue.
                     HttpWait.Turn => counts.GetValueOrDefault(slot.Holder) == most
-                        && slot.Waited >= (isShared && most > limit / 4 ? _grace : LoneUserGrace),
+                        && IsStalled(slot, isShared && most > limit / 4 ? StallTime : LoneUserGrace),
                     _ => false,
                 })
                 .MaxBy(slot => (counts.GetValueOrDefault(slot.Holder), slot.Waited));

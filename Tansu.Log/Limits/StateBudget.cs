@@ -185,14 +185,15 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
             return false;
         }
 
-        // The growth since the census may all belong to this holder.
         var freeBytes = mostLasting + ((capacityBytes - mostLasting) / 2) - after.LastingBytes;
-        if (StateHolders.bytesHeld(counted.Census, parts) + counted.AdmittedBytes + growth.LastingBytes > freeBytes)
+        var bucket = StateHolders.bucketOf(counted.Census, Counted.Buckets, parts[0]);
+        var heldBytes = StateHolders.bytesHeld(counted.Census, parts) + counted.EstimateGrowth(bucket);
+        if (heldBytes + growth.LastingBytes > freeBytes)
         {
             return false;
         }
 
-        if (counted.Admit(growth.LastingBytes) > LargeHolderBytes)
+        if (counted.Admit(bucket, growth.LastingBytes) > LargeHolderBytes)
         {
             OnCensusDue?.Invoke();
         }
@@ -207,14 +208,23 @@ public sealed class StateBudget(long capacityBytes, TimeProvider timeProvider, A
         return new StateFullException($"{reason}.");
     }
 
+    /// <summary>A census, with the memory that commands have taken from the reserve since then.</summary>
     private sealed record Counted(StateCensus Census, long LastingBytes)
     {
-        private long _admittedBytes;
+        public const int Buckets = 256;
 
-        /// <summary>The memory that commands have taken from the reserve under this census.</summary>
-        public long AdmittedBytes => Volatile.Read(ref _admittedBytes);
+        private readonly long[] _bytesByBucket = new long[Buckets];
+        private long _bytes;
 
-        /// <summary>Adds to <see cref="AdmittedBytes"/>, and returns the sum.</summary>
-        public long Admit(long bytes) => Interlocked.Add(ref _admittedBytes, bytes);
+        /// <summary>A holder's growth. A part of all growth counts too, since its names may have no pattern.</summary>
+        public long EstimateGrowth(int bucket) =>
+            Math.Max(Volatile.Read(ref _bytesByBucket[bucket]), Volatile.Read(ref _bytes) / 4);
+
+        /// <summary>Counts a command's growth, and returns that of all commands.</summary>
+        public long Admit(int bucket, long bytes)
+        {
+            Interlocked.Add(ref _bytesByBucket[bucket], bytes);
+            return Interlocked.Add(ref _bytes, bytes);
+        }
     }
 }

@@ -29,7 +29,7 @@ internal sealed class HttpUsage(string clientId, QuotaManager quotas, BrokerUsag
             if (delay > TimeSpan.Zero)
             {
                 await request.Slot.DelayAsync(
-                    HttpWait.Turn, Task.Delay(delay, clock, cancellationToken), cancellationToken);
+                    HttpWait.Quota, Task.Delay(delay, clock, cancellationToken), cancellationToken);
             }
         }
 

@@ -254,6 +254,27 @@ let tests =
                 expectNear (49.0 / 64.0) third "a third gets half of the rest"
             })
 
+        testCase "a fast loop leaves room for other teams before the next census" (fun () ->
+            let budget = Tansu.Log.StateBudget(capacity, TimeProvider.System, null)
+            budget.Add(StateSize.Lasting(capacity / 8L * 5L))
+            let census = StateHolders.census 1L Catalog.initial [] Schemas.Registry.initial
+            budget.SetCensus(census, budget.Size.LastingBytes)
+
+            let tryAdd (groupId: string) bytes =
+                let growth = StateSize.Lasting bytes
+
+                let isAccepted =
+                    isNull (budget.Judge(Precedence.NewWork, [| StatePart.Group groupId |], growth, StateSize.Zero))
+
+                budget.Add(if isAccepted then growth else StateSize.Zero)
+                isAccepted
+
+            let accepted =
+                [ 1..1000 ] |> List.filter (fun number -> tryAdd $"ads.run-{number}" 1000L)
+
+            Expect.isTrue (abs (accepted.Length - 98) <= 1) $"half of the reserve: {accepted.Length} kB"
+            Expect.isTrue (tryAdd "shop.app" 20_000L) "another team")
+
         smallTest "an operator can change settings when clients have taken all that they may" (fun desk _ ->
             task {
                 let! _ = desk.Create("t", 1, [])

@@ -106,7 +106,7 @@ let private admission =
 
                 Expect.stringContains
                     holder
-                    "User:1: 5 of 6 connections, 5 from 127.0.0.1 with client id 'producer-*'"
+                    "User:1: 5 of 6 connections, 5 of them from 127.0.0.1 with the client id 'producer-*'"
                     "the cause"
 
                 Expect.equal full.Server.Listener.RefusedConnectionCount 4L "rejected and displaced connections"
@@ -119,6 +119,20 @@ let private admission =
                 let! first = full.Connect(1, numbered 10)
                 let! again = full.Connect(2, numbered 10)
                 Expect.equal (second.Length, first.Length, again.Length) (3, 0, 0) "admitted connections"
+            })
+
+        fullTest "leaves running clients alone if none holds many connections" 6 false (fun full ->
+            task {
+                let! _ = full.Connect(0, [ "a"; "a"; "a"; "b"; "b"; "b" ])
+                let! later = full.Connect(0, [ "c"; "d" ])
+                Expect.isEmpty later "admitted connections"
+            })
+
+        fullTest "closes no connection of a user for another client of the same user" 6 true (fun full ->
+            task {
+                let! _ = full.Connect(1, numbered 6)
+                let! later = full.Connect(1, [ "other" ])
+                Expect.isEmpty later "admitted connections"
             })
 
         fullTest "never closes an authenticated client for an anonymous one" 4 true (fun full ->
@@ -149,16 +163,16 @@ let private admission =
                 Expect.hasLength tools ConnectionAdmission.ToolPlaces "admitted connections"
             })
 
-        fullTest "closes silent newcomers when they take all extra places" 3 false (fun full ->
+        fullTest "closes silent newcomers when they take all extra places" 4 false (fun full ->
             task {
-                let! _ = full.Connect(0, numbered 3)
+                let! _ = full.Connect(0, numbered 4)
 
                 for _ in 1 .. ConnectionAdmission.ExtraPlaces + 20 do
                     full.Open() |> ignore
 
                 let! other = full.Connect(0, [ "shop" ])
                 Expect.hasLength other 1 "a client after them"
-                let most = 3 + ConnectionAdmission.ExtraPlaces
+                let most = 4 + ConnectionAdmission.ExtraPlaces
                 Expect.isLessThanOrEqual full.Server.Listener.ConnectionCount most "open connections"
                 do! full.Server.Listener.StopAsync patience
                 let admission = full.Server.Listener.Resources.Admission

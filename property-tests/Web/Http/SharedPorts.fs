@@ -146,6 +146,47 @@ let private loneUser =
             Expect.allEqual statuses 200 "all are served"
         }
 
+let private burst =
+    testCaseTask "a full port that finishes requests evicts none, even if it is shared and the queue is slow"
+    <| fun () ->
+        task {
+            let time, evictions = ManualTime(), ref 0
+            let slots = HttpSlots(2, time, fun _ _ -> evictions.Value <- evictions.Value + 1)
+
+            let take (user: string) (wait: HttpWait) =
+                task {
+                    let! slot = slots.TakeAsync(IPAddress.Loopback, none)
+                    slot.Identify user
+                    slot.Begin wait
+                    return slot
+                }
+
+            let finish (slot: HttpSlot) =
+                slot.NoteResponse()
+                slots.Release slot
+
+            let! other = take "User:root" HttpWait.None
+            finish other
+            let! queued = take "User:ads" HttpWait.Turn
+            let! first = take "User:ads" HttpWait.None
+            let mutable served = first
+
+            for _ in 1..30 do
+                time.Advance(TimeSpan.FromMilliseconds 500.0)
+                let next = take "User:ads" HttpWait.None
+                finish served
+                let! slot = next
+                served <- slot
+
+            Expect.equal evictions.Value 0 "evictions while requests finish"
+            time.Advance(TimeSpan.FromSeconds 1.0)
+            let last = take "User:shop" HttpWait.None
+            Expect.isTrue queued.IsEvicted "evicted after a stall"
+            slots.Release queued
+            let! _ = last
+            ()
+        }
+
 let private guessing =
     testCaseTask "eviction does not speed up guessing, and a repeated wrong password does not hold up the right one"
     <| fun () ->
@@ -285,4 +326,13 @@ let private places =
         }
 
 let tests =
-    testList "shared HTTP ports" [ yield! mistakes; loneUser; guessing; failingUsers; quota; repeats; places ]
+    testList "shared HTTP ports" [
+        yield! mistakes
+        loneUser
+        burst
+        guessing
+        failingUsers
+        quota
+        repeats
+        places
+    ]
