@@ -25,7 +25,7 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
 
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(10);
 
-    /// <summary>A port that finishes no request for this long is stalled. Until then, a full port only queues.</summary>
+    /// <summary>A port that finishes no request for this long is stalled. Until then, requests queue.</summary>
     private static readonly TimeSpan StallTime = TimeSpan.FromSeconds(1);
 
     /// <summary>A port's only user keeps its queue during a stall this long, about as long as clients wait.</summary>
