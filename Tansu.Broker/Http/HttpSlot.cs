@@ -74,7 +74,7 @@ internal sealed class HttpSlot(IPAddress address, TimeProvider clock)
     /// <summary>Keeps a place until <see cref="EndRequest"/>.</summary>
     public void Admit(IDisposable place) => _place = place;
 
-    /// <summary>Notes that a response has been sent.</summary>
+    /// <summary>Notes that a response is ready to be sent.</summary>
     public void NoteResponse() => ServedAt = IsEvicted ? ServedAt : clock.GetTimestamp();
 
     /// <summary>Gives back the request's place, after its response has been sent.</summary>

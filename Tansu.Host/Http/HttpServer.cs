@@ -124,10 +124,10 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
                 context.GetRequiredFeature<IHttpResponseFeature>().Headers.Connection = "close";
             }
 
+            connection.Slot.NoteResponse();
             connection.Slot.Begin(HttpWait.Client);
             using var watch = exchange.WatchSending(answer);
             await SendAsync(context, answer, withBody: request.Method != "HEAD", connection.ConnectionClosed);
-            connection.Slot.NoteResponse();
             connection.CloseAfter(connection.Slot.IsEvicted ? HttpConnection.EvictionTime : IdleTimeout);
         }
         catch (Exception error) when (HttpConnection.IsEnd(error) && error is not BadHttpRequestException)
