@@ -1,4 +1,5 @@
 using Tansu.Broker.Usage;
+using Tansu.Client;
 
 namespace Tansu.Broker.Network;
 
@@ -14,8 +15,6 @@ internal sealed class ConnectionAdmission(int limit)
 
     /// <summary>The extra places that the command line may keep, so that looking displaces no client.</summary>
     public const int ToolPlaces = 16;
-
-    private const string ToolClientId = "tansu";
 
     /// <summary>A newcomer that is silent for this long gives way, but only while all extra places are taken.</summary>
     private static readonly TimeSpan MaxSilence = TimeSpan.FromMilliseconds(250);
@@ -70,7 +69,7 @@ internal sealed class ConnectionAdmission(int limit)
             Connection? displaced = null;
             if (_admitted.Count >= limit)
             {
-                if (clientId == ToolClientId && _tools.Count < ToolPlaces)
+                if (clientId == ClientOptions.DefaultClientId && _tools.Count < ToolPlaces)
                 {
                     _tools.Add(connection);
                     return null;

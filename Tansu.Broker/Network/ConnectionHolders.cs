@@ -30,8 +30,13 @@ internal sealed class ConnectionHolders
         foreach (var name in holder.Path)
         {
             node.Count++;
-            node.Children.TryAdd(name, new Node(name));
-            node = node.Children[name];
+            if (!node.Children.TryGetValue(name, out var child))
+            {
+                child = new Node(name);
+                node.Children.Add(name, child);
+            }
+
+            node = child;
         }
 
         node.Count++;

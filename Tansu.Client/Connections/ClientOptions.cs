@@ -5,6 +5,9 @@ namespace Tansu.Client;
 /// <summary>Settings of a client: the cluster's addresses, timeouts and limits.</summary>
 internal sealed class ClientOptions
 {
+    /// <summary>The client id of the command line, for which a full broker keeps a few connections.</summary>
+    public const string DefaultClientId = "tansu";
+
     /// <summary>The brokers to ask for all others, in this order. A single one that answers is enough.</summary>
     public required IReadOnlyList<BrokerAddress> BootstrapServers { get; init; }
 
@@ -26,7 +29,7 @@ internal sealed class ClientOptions
     public Func<BrokerAddress, KafkaWriter, CancellationToken, Task<ReplyFrame>>? InProcess { get; init; }
 
     /// <summary>The client id in each request.</summary>
-    public string ClientId { get; init; } = "tansu";
+    public string ClientId { get; init; } = DefaultClientId;
 
     /// <summary>The version of the software, which the client tells the broker (KIP-511).</summary>
     public string SoftwareVersion { get; init; } = "0";

@@ -25,7 +25,7 @@ internal static class Clients
             Timeout = TimeSpan.FromMilliseconds(settings.TimeoutMs),
             Tls = protection.Tls,
             Login = protection.Login,
-            ClientId = protection.ClientId ?? "tansu",
+            ClientId = protection.ClientId ?? ClientOptions.DefaultClientId,
             SoftwareVersion = version,
         };
     }
