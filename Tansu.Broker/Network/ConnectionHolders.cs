@@ -86,7 +86,7 @@ internal sealed class ConnectionHolders
                 // Unauthenticated clients may belong to several teams, even with the same client id.
                 var isUser = node == _root && largest.Name != ConnectionInfo.Anonymous;
                 return (isUser ? largest : largest.LargestLeaf).All
-                    .MaxBy(static one => (!one.IsBusy, one.Wire.SinceActivity));
+                    .MinBy(static one => (one.IsBusy, one.Wire.LastActivityAt));
             }
 
             if (own is null)

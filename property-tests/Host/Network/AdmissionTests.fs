@@ -19,6 +19,8 @@ let private requestOf (user: int) (clientId: string) =
     BinaryPrimitives.WriteInt16BigEndian(bytes.AsSpan 12, int16 clientId.Length)
     bytes
 
+let private isBusy (connection: Connection) = connection.IsBusy
+
 /// A broker with room for this many connections. A request with a user's number logs in, or stands for a certificate.
 type private Full(limit: int, requiresLogin: bool) =
     let toy =
@@ -54,6 +56,11 @@ type private Full(limit: int, requiresLogin: bool) =
             try
                 do! client.Send request
                 let! echo = client.Receive(request.Length + 4)
+
+                // The broker notes a connection's activity after it has sent the response.
+                if echo.Length > 0 then
+                    do! eventually "all are idle" (fun () -> not (Seq.exists isBusy server.Listener.Connections))
+
                 return echo.Length > 0
             with :? Net.Sockets.SocketException ->
                 return false
