@@ -13,6 +13,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["slow-links"] = SlowLinksBenchmark.RunAsync,
     ["standby"] = StandbyBenchmark.RunAsync,
     ["sweep"] = SweepBenchmark.RunAsync,
+    ["throughput"] = ThroughputBenchmark.RunAsync,
     ["wake"] = WakeBenchmark.RunAsync,
 };
 

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Globalization;
 using System.Net;
 using System.Net.Security;
@@ -26,6 +27,8 @@ internal sealed partial class TimedS3 : IDisposable
     /// <summary>The share of the requests in the tail, and the most that such a request takes longer.</summary>
     private const double TailShare = 0.01;
     private const double TailMs = 2000;
+
+    private static readonly ArrayPool<byte> Bodies = ArrayPool<byte>.Create(32 << 20, 64);
 
     private readonly TcpListener _listener;
     private readonly SortedDictionary<string, Stored> _objects = new(StringComparer.Ordinal);
@@ -61,6 +64,9 @@ internal sealed partial class TimedS3 : IDisposable
 
     /// <summary>A directory for the bytes of large objects, which goes with the server; null to use memory.</summary>
     public DirectoryInfo? Folder { get; set; }
+
+    /// <summary>Bytes that many objects repeat, and that are stored only once; null for none.</summary>
+    public byte[]? Repeated { get; init; }
 
     /// <summary>The certificate for HTTPS; null for plain HTTP.</summary>
     public SslStreamCertificateContext? Certificate { get; init; }
@@ -156,8 +162,8 @@ internal sealed partial class TimedS3 : IDisposable
                 halfMs += HasTail && Random.Shared.NextDouble() < TailShare ? Random.Shared.NextDouble() * TailMs / 2 : 0;
 
                 // A request takes effect in the middle of its time.
-                await Task.Delay(TimeSpan.FromMilliseconds(halfMs + (request.Body.Length / BytesPerMs)));
-                Interlocked.Add(ref _writtenBytes, request.Body.Length);
+                await Task.Delay(TimeSpan.FromMilliseconds(halfMs + (request.Length / BytesPerMs)));
+                Interlocked.Add(ref _writtenBytes, request.Length);
                 var reply = Answer(request);
                 var body = request.Method == "HEAD" ? default : reply.Body;
                 await Task.Delay(TimeSpan.FromMilliseconds(halfMs + (body.Length / BytesPerMs)));
@@ -173,7 +179,7 @@ internal sealed partial class TimedS3 : IDisposable
         }
     }
 
-    private static async Task<Request> ReadAsync(Stream stream, byte[] buffer)
+    private async Task<Request> ReadAsync(Stream stream, byte[] buffer)
     {
         int end, filled = 0;
         while ((end = buffer.AsSpan(0, filled).IndexOf("\r\n\r\n"u8)) < 0)
@@ -184,11 +190,20 @@ internal sealed partial class TimedS3 : IDisposable
         var lines = Encoding.ASCII.GetString(buffer, 0, end).Split("\r\n");
         var headers = lines.Skip(1).Select(static line => line.Split(':', 2, StringSplitOptions.TrimEntries))
             .ToDictionary(static header => header[0], static header => header[1], StringComparer.OrdinalIgnoreCase);
-        var body = GC.AllocateUninitializedArray<byte>(Number(headers.GetValueOrDefault("Content-Length", "0")));
-        buffer.AsSpan((end + 4)..filled).CopyTo(body);
-        await stream.ReadExactlyAsync(body.AsMemory(filled - end - 4));
+        var length = Number(headers.GetValueOrDefault("Content-Length", "0"));
         var words = lines[0].Split(' ');
-        return new Request(words[0], new Uri("http://127.0.0.1" + words[1]), headers, body);
+        var repeated = words[0] == "PUT" ? Repeated : null;
+        var body = repeated is null ? GC.AllocateUninitializedArray<byte>(length) : Bodies.Rent(length);
+        buffer.AsSpan((end + 4)..filled).CopyTo(body);
+        await stream.ReadExactlyAsync(body.AsMemory((filled - end - 4)..length));
+        var request = new Request(words[0], new Uri("http://127.0.0.1" + words[1]), headers, body);
+        if (repeated is not null)
+        {
+            request = request with { Body = [], Content = new RepeatingBytes(body.AsSpan(0, length), repeated) };
+            Bodies.Return(body);
+        }
+
+        return request;
     }
 
     private Reply Answer(Request request)
@@ -241,7 +256,8 @@ internal sealed partial class TimedS3 : IDisposable
 
         // The tag looks like that of an upload in parts. The SDK would take any other for the MD5 of the content.
         Remove(key);
-        var stored = _objects[key] = new Stored(new ObjectBytes(request.Body, Folder?.FullName), $"{++_version:D32}-1", DateTime.UtcNow);
+        var content = (IObjectBytes?)request.Content ?? new ObjectBytes(request.Body, Folder?.FullName);
+        var stored = _objects[key] = new Stored(content, $"{++_version:D32}-1", DateTime.UtcNow);
         return new Reply(200, $"ETag: \"{stored.Tag}\"\r\n", default);
     }
 
@@ -287,11 +303,17 @@ internal sealed partial class TimedS3 : IDisposable
     [GeneratedRegex("<Key>([^<]*)</Key>")]
     private static partial Regex DeletedKey();
 
-    private sealed record Request(string Method, Uri Url, Dictionary<string, string> Headers, byte[] Body);
+    private sealed record Request(string Method, Uri Url, Dictionary<string, string> Headers, byte[] Body)
+    {
+        /// <summary>Replaces the body of a PUT if bytes are repeated.</summary>
+        public RepeatingBytes? Content { get; init; }
+
+        public int Length => Content?.Length ?? Body.Length;
+    }
 
     private sealed record Reply(int Status, string Headers, ReadOnlyMemory<byte> Body);
 
-    private sealed record Stored(ObjectBytes Bytes, string Tag, DateTime Written);
+    private sealed record Stored(IObjectBytes Bytes, string Tag, DateTime Written);
 }
 
 /// <summary>Requests to S3. Those for the catalog, which has the leases, are counted apart.</summary>

@@ -25,6 +25,12 @@ internal sealed class SerialClient : IDisposable
     public ReadOnlyMemory<byte> Ask(ReadOnlySpan<byte> frame)
     {
         _socket.Send(frame);
+        return Receive();
+    }
+
+    /// <summary>Receives the next reply, without its length. It is valid until the next call.</summary>
+    public ReadOnlyMemory<byte> Receive()
+    {
         Receive(4);
         var length = BinaryPrimitives.ReadInt32BigEndian(_reply);
         if (length > _reply.Length)

@@ -1,7 +1,17 @@
 namespace Tansu.Benchmarks;
 
-/// <summary>The content of an object of <see cref="TimedS3"/>: in memory, or in a file if it is large.</summary>
-internal sealed class ObjectBytes
+/// <summary>The content of an object of <see cref="TimedS3"/>.</summary>
+internal interface IObjectBytes
+{
+    int Length { get; }
+
+    ReadOnlyMemory<byte> Read(int position, int length);
+
+    void Delete();
+}
+
+/// <summary>The content of an object in memory, or in a file if it is large.</summary>
+internal sealed class ObjectBytes : IObjectBytes
 {
     private const int LargeBytes = 256 * 1024;
 

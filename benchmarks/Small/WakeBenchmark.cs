@@ -1,9 +1,6 @@
 using System.Diagnostics;
 using System.Net;
-using System.Net.Security;
 using System.Net.Sockets;
-using System.Security.Cryptography;
-using System.Security.Cryptography.X509Certificates;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 
@@ -24,22 +21,15 @@ internal static class WakeBenchmark
 
     public static Task<int> RunAsync(string[] arguments) => Scratch.InDirectoryAsync(async directory =>
     {
-        using var certificate = CreateCertificate();
-        var trusted = Path.Combine(directory, "s3.crt");
-        await File.WriteAllTextAsync(trusted, certificate.ExportCertificatePem());
-        var context = SslStreamCertificateContext.Create(certificate, additionalCertificates: null, offline: true);
+        using var certificate = new S3Certificate(directory);
         var others = arguments.Select(static argument => argument["against=".Length..]);
         Console.WriteLine("| Binary | Cluster | Connections | Requests | Seconds | CPU seconds |");
         foreach (var program in others.Prepend(OtherProcess.BrokerProgram))
         {
             foreach (var (name, topics, writes, signal) in Cases)
             {
-                using var s3 = new TimedS3(IPAddress.Loopback) { HasTail = false, Certificate = context };
-                string[] variables =
-                [
-                    .. s3.Variables, $"AWS_ENDPOINT_URL_S3=https://127.0.0.1:{s3.Port}", $"AWS_CA_BUNDLE={trusted}",
-                    $"LINK_URL=tcp://127.0.0.1:{Scratch.FreePort()}", "MEMORY_LIMIT=256MiB",
-                ];
+                using var s3 = new TimedS3(IPAddress.Loopback) { HasTail = false, Certificate = certificate.Context };
+                string[] variables = [.. certificate.VariablesFor(s3), "MEMORY_LIMIT=256MiB"];
                 var port = Scratch.FreePort();
                 FleetBroker Start() => new(program, variables, advertised: null, port);
                 await FillAsync(Start, topics, writes, signal);
@@ -120,15 +110,5 @@ internal static class WakeBenchmark
         {
             throw new InvalidOperationException($"the broker rejected a record with {result.ErrorCode}");
         }
-    }
-
-    private static X509Certificate2 CreateCertificate()
-    {
-        using var key = RSA.Create(2048);
-        var request = new CertificateRequest("CN=S3 mock", key, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
-        var names = new SubjectAlternativeNameBuilder();
-        names.AddIpAddress(IPAddress.Loopback);
-        request.CertificateExtensions.Add(names.Build());
-        return request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
     }
 }
