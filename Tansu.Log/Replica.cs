@@ -117,6 +117,9 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     /// <summary>The broker that wrote the newest known entry; empty after a snapshot.</summary>
     internal Guid WriterId => _fold.WriterId;
 
+    /// <summary>The id of this broker in its entries and in the names of its data objects.</summary>
+    internal Guid Self => _fold.Self;
+
     /// <summary>The progress of this broker in the log.</summary>
     public LogStatus Status => new(_log.Name, Current.EntryNumber, Age, Measures, IsWriter);
 

@@ -38,6 +38,12 @@ internal sealed record MemoryPlan
     private const int CoresPerScale = 4;
     private const int MaxScale = 8;
 
+    /// <summary>The heap for each multiple of the usual merge jobs on an object store, where they wait.</summary>
+    private const long HeapBytesPerMergeScale = 768 * MiB;
+
+    /// <summary>A smaller heap would retain too few records to pay for the further garbage collections.</summary>
+    private const long LeastRetainingHeapBytes = 256 * MiB;
+
     /// <summary>The states of all logs.</summary>
     public required long StateBytes { get; init; }
 
@@ -47,6 +53,9 @@ internal sealed record MemoryPlan
     /// <summary>The record cache (<c>--cache-bytes</c>).</summary>
     public required long CacheBytes { get; init; }
 
+    /// <summary>Records that wait for merging beyond the cache, together with the states, which come first.</summary>
+    public required long UnmergedBytes { get; init; }
+
     /// <summary>Records that are read ahead for consumers that are behind.</summary>
     public required long ReadAheadBytes { get; init; }
 
@@ -55,6 +64,9 @@ internal sealed record MemoryPlan
 
     /// <summary>The most merge jobs at a time.</summary>
     public required int MergeJobs { get; init; }
+
+    /// <summary>The most jobs of compaction by key at a time.</summary>
+    public required int CleaningJobs { get; init; }
 
     /// <summary>
     /// Records on their way to the standby (<c>--standby-store</c>), in place of some that are read ahead.
@@ -141,24 +153,42 @@ internal sealed record MemoryPlan
         var transitBytes = Math.Min(
             heapBytes - storeBytes, (long)((heapBytes + CertainReserveBytes(heapBytes) - fixedBytes) / transitShare));
         var cacheBytes = Math.Min(64 * MiB * scale, transitBytes / cacheDivisor);
+        var readAheadBytes = Math.Min(256 * MiB, transitBytes / 8 / copies);
+        var largeRequestBytes = Math.Min(512 * MiB, transitBytes / 4);
+        var fetchBytes = Math.Min(256 * MiB, transitBytes / 8);
+
+        // Merging gets the rest, unless the operator has set its memory. Half of the heap stays for unusual requests.
+        var restBytes = Math.Max(
+            0, heapBytes - fixedBytes - cacheBytes - readAheadBytes - largeRequestBytes - fetchBytes);
+        var mergeScale = scale;
+        if (isObjectStore && !options.Has(BrokerFlags.CompactionMemory) && !options.Has(BrokerFlags.CacheBytes))
+        {
+            var fitting = Math.Min(heapBytes / HeapBytesPerMergeScale, 1 + (restBytes / (2 * UsualCompactionBytes)));
+            mergeScale = (int)Math.Clamp(fitting, scale, MaxScale);
+        }
+
+        restBytes -= Math.Min(restBytes, (mergeScale - 1) * 2 * UsualCompactionBytes);
+        var retains = isObjectStore && heapBytes >= LeastRetainingHeapBytes && !options.Has(BrokerFlags.CacheBytes);
         return new MemoryPlan
         {
             StateBytes = stateBytes,
             EntryBatches = (int)Math.Min(65_536, heapBytes / 32 / 1024),
             CacheBytes = options.Get(BrokerFlags.CacheBytes) ?? cacheBytes,
-            ReadAheadBytes = Math.Min(256 * MiB, transitBytes / 8 / copies),
+            UnmergedBytes = retains ? Math.Min(heapBytes / 2, stateBytes + restBytes) : 0,
+            ReadAheadBytes = readAheadBytes,
             StandbyBytes = standbyBytes,
             CompactionBytes = options.Get(BrokerFlags.CompactionMemory)
                 ?? Math.Min(UsualCompactionBytes, (heapBytes - storeBytes) / 8),
-            MergeJobs = CompactorOptions.UsualMergeJobs * scale,
+            MergeJobs = CompactorOptions.UsualMergeJobs * mergeScale,
+            CleaningJobs = CompactorOptions.UsualMergeJobs * scale,
             MemoryStoreBytes = heapBytes / 2,
             LakeBytes = lakeBytes,
             SmallRequestBytes = smallRequestBytes,
             BeginningBytes = beginningBytes,
-            LargeRequestBytes = Math.Min(512 * MiB, transitBytes / 4),
+            LargeRequestBytes = largeRequestBytes,
             MaxRequestBytes = options.Get(BrokerFlags.MaxRequestBytes)
                 ?? (int)Math.Min(UsualRequestBytes, heapBytes / 4),
-            FetchBytes = Math.Min(256 * MiB, transitBytes / 8),
+            FetchBytes = fetchBytes,
             MessageBytes = Math.Min(1024 * MiB, heapBytes / 4),
             WorkBytes = Math.Min(1024 * MiB, heapBytes / 4),
             VerdictBytes = Math.Min(16 * MiB, heapBytes / 32),

@@ -51,6 +51,7 @@ internal static class BrokerWiring
             ProducerIdExpirationMs = settings.Milliseconds(BrokerFlags.ProducerIdExpiration),
             GroupInitialRebalanceDelay = options.Get(BrokerFlags.GroupInitialRebalanceDelay),
             CacheBytes = memory.CacheBytes,
+            UnmergedBytes = memory.UnmergedBytes,
             ReadAheadBytes = memory.ReadAheadBytes,
             MaxEntryBytes = memory.EntryBytes,
             MaxPutBytes = memory.PutBytes,
@@ -63,6 +64,7 @@ internal static class BrokerWiring
             CompactionMemoryBytes = Math.Min(
                 memory.CompactionBytes, Math.Max(1 << 20, disk?.WorkingBytes ?? long.MaxValue)),
             MergeJobs = memory.MergeJobs,
+            CleaningJobs = memory.CleaningJobs,
             WorkBytes = memory.WorkBytes,
             StandbyBytes = memory.StandbyBytes,
             LakeMemoryBytes = memory.LakeBytes,

@@ -14,6 +14,9 @@ public static unsafe class SystemPages
     /// <summary>MAP_PRIVATE | MAP_ANONYMOUS on Linux.</summary>
     private const int PrivateAndAnonymous = 0x22;
 
+    /// <summary>MADV_DONTNEED on Linux.</summary>
+    private const int AdviceDiscard = 4;
+
     /// <summary>MADV_HUGEPAGE on Linux.</summary>
     private const int AdviceHugePages = 14;
 
@@ -47,7 +50,12 @@ public static unsafe class SystemPages
     /// Asks the system for large pages for memory that will be used completely. The first access to each page costs
     /// time, on some virtual machines more than filling the page.
     /// </summary>
-    public static void PreferLargePages(Span<byte> memory)
+    public static void PreferLargePages(Span<byte> memory) => Advise(memory, AdviceHugePages);
+
+    /// <summary>Returns the pages of an array to the system. The array stays valid, with undefined content.</summary>
+    public static void Discard(Span<byte> memory) => Advise(memory, AdviceDiscard);
+
+    private static void Advise(Span<byte> memory, int advice)
     {
         if (!OperatingSystem.IsLinux())
         {
@@ -61,8 +69,8 @@ public static unsafe class SystemPages
             var end = ((nuint)start + (nuint)memory.Length) / pageBytes * pageBytes;
             if (end > first)
             {
-                // Ignore the result: a system without large pages uses small ones.
-                _ = Libc.MAdvise((byte*)first, end - first, AdviceHugePages);
+                // Ignore the result: advice changes only speed and the use of memory.
+                _ = Libc.MAdvise((byte*)first, end - first, advice);
             }
         }
     }

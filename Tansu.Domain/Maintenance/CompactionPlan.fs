@@ -439,10 +439,14 @@ module CompactionPlan =
 
     /// Divides the sources of fresh chunks into groups of about `groupBytes`, in the order of their commits. Returns
     /// the number of each source's group, from 0.
-    let private groupSources (isFresh: Chunk -> bool) (groupBytes: int64) (state: ShardState) =
+    let private groupSources
+        (isFresh: Chunk -> bool)
+        (groupBytes: int64)
+        (picked: KeyValuePair<TopicPartition, Partition> seq)
+        =
         let found = Dictionary<ChunkSource, struct (int64 * int64)>()
 
-        for KeyValue(_, partition) in state.Partitions do
+        for KeyValue(_, partition) in picked do
             // A data object was committed after the entries of the chunks before it.
             let mutable entry = 0L
 
@@ -497,25 +501,29 @@ module CompactionPlan =
         else
             1L
 
-    /// Plans to move fresh chunks into segments, in jobs of at most `budgetBytes`, unless a single source has more. A
-    /// job takes all fresh chunks of its entries and data objects, so that each is read once, but see `jobsPerSource`
-    /// and `jobsPerLargeSource`. The oldest sources come first; the ranges of a job are ordered by partition. A plan
-    /// that would take much memory leaves out the newest sources.
-    let freshJobs (limits: CompactionLimits) (budgetBytes: int64) (state: ShardState) : ChunkRange[][] =
-        // First count the fresh bytes of each source.
-        let numbers = SourceNumbers()
+    /// Returns the test for chunks that must move into segments: fresh ones, and those in objects of several topics.
+    let internal mustMove (limits: CompactionLimits) (state: ShardState) =
         let mixed = mixed limits state
 
-        let isFresh (chunk: Chunk) =
+        fun (chunk: Chunk) ->
             isFresh limits chunk
             || (chunk.Source.IsDataObject
                 && match chunk.Source.ObjectName with
                    | null -> false
                    | name -> mixed.Contains name)
 
+    /// Implements `freshJobs` for some partitions.
+    let internal jobsToMove
+        (limits: CompactionLimits)
+        (budgetBytes: int64)
+        (isFresh: Chunk -> bool)
+        (picked: KeyValuePair<TopicPartition, Partition> seq)
+        : ChunkRange[][] =
+        // First count the fresh bytes of each source.
+        let numbers = SourceNumbers()
         let mutable partitions, chunks, bytes, sources = 0L, 0L, 0L, 0L
 
-        for KeyValue(_, partition) in state.Partitions do
+        for KeyValue(_, partition) in picked do
             let before = chunks
 
             for chunk in partition.Chunks do
@@ -533,7 +541,7 @@ module CompactionPlan =
 
         let jobOf: ChunkSource -> int =
             if sharingLarge > sharing then
-                let groups, count = groupSources isFresh (max 1L budgetBytes * sharingLarge) state
+                let groups, count = groupSources isFresh (max 1L budgetBytes * sharingLarge) picked
                 jobs.AddRange(Seq.init count (fun _ -> ResizeArray<ChunkRange>()))
                 fun source -> groups[source]
             else
@@ -561,7 +569,7 @@ module CompactionPlan =
                 planned.Value <- planned.Value - jobs[jobs.Count - 1].Count
                 jobs.RemoveAt(jobs.Count - 1)
 
-        for KeyValue(key, partition) in state.Partitions do
+        for KeyValue(key, partition) in picked do
             runsBy (fun chunk -> if isFresh chunk then jobOf chunk.Source else -1) (whole key partition) plan
 
         if max sharing sharingLarge = 1L then
@@ -570,6 +578,13 @@ module CompactionPlan =
             jobs
             |> Seq.collect (Seq.collect (partsOf budgetBytes) >> ResizeArray >> inJobs budgetBytes)
             |> Seq.toArray
+
+    /// Plans to move fresh chunks into segments, in jobs of at most `budgetBytes`, unless a single source has more. A
+    /// job takes all fresh chunks of its entries and data objects, so that each is read once, but see `jobsPerSource`
+    /// and `jobsPerLargeSource`. The oldest sources come first; the ranges of a job are ordered by partition. A plan
+    /// that would take much memory leaves out the newest sources.
+    let freshJobs (limits: CompactionLimits) (budgetBytes: int64) (state: ShardState) : ChunkRange[][] =
+        jobsToMove limits budgetBytes (mustMove limits state) state.Partitions
 
     /// The size class of a chunk. Each class begins at eight times the size of the one before.
     let private sizeClass (length: int) =

@@ -43,6 +43,7 @@ public sealed class Cluster : IAsyncDisposable
     private readonly ClusterDuties _duties;
     private readonly Housekeeper _housekeeper;
     private readonly UrgentCompaction _urgent;
+    private readonly CacheSweeper? _sweeper;
     private readonly UrgentArchiving _archiving;
     private readonly StateCensusJob _census;
     private readonly NodeListeners _nodeListeners;
@@ -158,6 +159,9 @@ public sealed class Cluster : IAsyncDisposable
         var moving = (options.DataStoreBacklogBytes, options.CompactionMemoryBytes);
         DataStore = store.Data is { } data ? new(shards, store, data, turn, moving, options) : null;
         _urgent = new UrgentCompaction(catalog, shards, StateBudget, Disk, turn, options);
+        _sweeper = Cache.RetainedLimit is null
+            ? null
+            : new CacheSweeper(Cache, logs.ShardOpener.MergeMemory, shards, options.TimeProvider);
         _archiving = new UrgentArchiving(shards, StateBudget, options);
         _census = new StateCensusJob(catalog, shards, Schemas, StateBudget, options.TimeProvider);
         var clients = new ClientExpiry(catalog, logs.ShardOpener.Settings, options);
@@ -699,6 +703,7 @@ public sealed class Cluster : IAsyncDisposable
         StateBudget.OnLastingLarge = _archiving.Job.Wake;
         StateBudget.OnCensusDue = _census.Job.Wake;
         Disk?.OnShort = _urgent.Job.Wake;
+        Cache.OnGrown = _sweeper is null ? null : _sweeper.Job.Wake;
         _shards.ForEach(shard =>
         {
             shard.Compactor.GiveWay = _urgent.ShortenAsync;
@@ -707,6 +712,7 @@ public sealed class Cluster : IAsyncDisposable
         });
         _runner.Start(Stage.Housekeeping, _housekeeper.Job, _urgent.Job, _archiving.Job, DataStore?.Job, _tables?.Job);
         _runner.Start(Stage.Coordination, Transactions.Job, _parent?.Job, _catalog.Backlogs.Job, _census.Job);
+        _runner.Start(Stage.Housekeeping, _sweeper?.Job);
         _runner.Start(Stage.Lease, _nodeLease?.Job);
         cuts.OnCut = () => _nodeLease?.Job.Wake();
         Standby?.Start(_runner);

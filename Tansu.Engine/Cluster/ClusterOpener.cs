@@ -114,8 +114,10 @@ internal static class ClusterOpener
 
         // The entries of an object store are large, and should still fit into reused memory.
         var regions = store.Limits.DataObjectBytes > 0 ? RecordCache.Regions / 2 : RecordCache.Regions;
+        long RetainedLimit() => options.UnmergedBytes - budget.Size.IndexBytes - budget.Size.LastingBytes;
         var cache = new RecordCache(options.CacheBytes, regions)
         {
+            RetainedLimit = options is { UnmergedBytes: > 0, IsReadOnly: false } ? RetainedLimit : null,
             Ahead = new(options.ReadAheadBytes, options.TimeProvider),
         };
         var isReadingDear = store.Data is not null || !store.Limits.IsReadingFree;

@@ -65,6 +65,9 @@ public sealed record ClusterOptions : CommonOptions
     /// <summary>The most bytes of record batches in the cache (<c>--cache-bytes</c>).</summary>
     public long CacheBytes { get; init; } = 64L * 1024 * 1024;
 
+    /// <summary>The most bytes of the states and of unmerged records beyond the cache; 0 retains no records.</summary>
+    public long UnmergedBytes { get; init; }
+
     /// <summary>The most bytes of record batches that are read ahead for consumers.</summary>
     public long ReadAheadBytes { get; init; } = 256L * 1024 * 1024;
 
@@ -124,6 +127,9 @@ public sealed record ClusterOptions : CommonOptions
 
     /// <summary>The most merge jobs at a time. Three share twice <see cref="CompactionMemoryBytes"/>.</summary>
     public int MergeJobs { get; init; } = Compaction.CompactorOptions.UsualMergeJobs;
+
+    /// <summary>The most jobs of compaction by key at a time, within the same memory.</summary>
+    public int CleaningJobs { get; init; } = Compaction.CompactorOptions.UsualMergeJobs;
 
     /// <summary>
     /// Time for which an object stays in the store after the last reference to it has gone (<c>--gc-grace</c>).

@@ -47,9 +47,6 @@ internal sealed class ShardOpener(
         minCleanableDirtyRatio: 1,
         keptFrom: default);
 
-    private readonly MergeMemory _mergeMemory =
-        new(options.CompactionMemoryBytes * 2 * options.MergeJobs / CompactorOptions.UsualMergeJobs);
-
     private readonly RecentCopies _copies = new();
     private readonly ArchiveCache<ArchiveIndexContent> _runIndexes = new(Math.Min(64 << 20, options.StateBytes / 8));
     private readonly ArchiveCache<ArchiveBlockContent.Row[]> _runBlocks =
@@ -61,6 +58,9 @@ internal sealed class ShardOpener(
     public WakeClock Clock { get; } = new(options, options.FollowsCalendar);
 
     public PartitionWaiters Waiters { get; } = new();
+
+    public MergeMemory MergeMemory { get; } =
+        new(options.CompactionMemoryBytes * 2 * options.MergeJobs / CompactorOptions.UsualMergeJobs);
 
     public required RecordCache Cache { get; init; }
 
@@ -141,8 +141,10 @@ internal sealed class ShardOpener(
         var compacting = options.Tuning.Compactor(new CompactorOptions
         {
             MemoryBytes = options.CompactionMemoryBytes,
-            MergeMemory = _mergeMemory,
+            MergeMemory = MergeMemory,
             MergeJobs = options.MergeJobs,
+            CleaningJobs = options.CleaningJobs,
+            RetainsUnmerged = Cache.RetainedLimit is not null,
             Disk = options.Disk,
             Copies = _copies,
             HasDataStore = store.Data is not null,

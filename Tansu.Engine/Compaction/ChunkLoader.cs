@@ -60,8 +60,11 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
         {
             var length = chunks[index].Length;
             var bytes = memory?.Take(length) ?? GC.AllocateUninitializedArray<byte>(length);
-            var isCached = reader.TryCopy(chunks[index], bytes.Span);
-            loaded[index] = new LoadedChunk(bytes, isCached);
+
+            // Check cached chunks too: the new segment will be their only copy. The store may have an intact one.
+            var isCached = reader.TryCopy(chunks[index], bytes.Span, out var isRecent)
+                && ChunkCheck.Prepare(chunks[index], bytes.Span) is null;
+            loaded[index] = new LoadedChunk(bytes, isCached && isRecent);
             if (!isCached)
             {
                 missing.Add(index);
@@ -69,11 +72,11 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
         }
 
         missing.Sort((left, right) => Compare(chunks[left], chunks[right]));
-        await ReadSmallAsync(chunks, missing, loaded, cancellationToken);
-        await ReadAsync(chunks, missing, loaded, cancellationToken);
-        for (var index = 0; index < loaded.Length; index++)
+        List<int> large = [.. missing];
+        await ReadSmallAsync(chunks, large, loaded, cancellationToken);
+        await ReadAsync(chunks, large, loaded, cancellationToken);
+        foreach (var index in missing)
         {
-            // Check cached chunks too: the new segment will be their only copy.
             if (ChunkCheck.Prepare(chunks[index], loaded[index].Bytes.Span) is { } finding)
             {
                 loaded[index] = loaded[index] with { Damage = ChunkCheck.Describe(chunks[index], log.Name, finding) };
@@ -252,6 +255,6 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
 
 /// <summary>The bytes of a chunk.</summary>
 /// <param name="Bytes">Whole batches, with base offsets set.</param>
-/// <param name="IsCached">Whether the record cache had the chunk.</param>
+/// <param name="IsCached">Whether the record cache had the chunk, and not only for merging.</param>
 /// <param name="Damage">The description of the damage; null if the bytes are right.</param>
 internal readonly record struct LoadedChunk(Memory<byte> Bytes, bool IsCached, string? Damage = null);

@@ -307,6 +307,16 @@ public sealed class Compactor
         await _trimmer.TrimAsync(scope.Token);
     }
 
+    /// <summary>The entries and data objects that merging will read. May be called at any time.</summary>
+    internal HashSet<ChunkSource> FindUnmerged()
+    {
+        var (replica, withinMs) = (_shard.Replica, (long)_options.NoGainWithin.TotalMilliseconds);
+        var state = withinMs > 0
+            ? ExpiryPlan.withoutExpiring(new Cleanups(_shard.CleanupOf), replica.NowMs, withinMs, replica.Current.State)
+            : replica.Current.State;
+        return MergeRouting.unmergedSources(_options.Limits, state);
+    }
+
     /// <inheritdoc cref="Duties.overdue"/>
     internal OverdueDuties FindOverdue(DutyCalendar calendar) =>
         Duties.overdue(calendar, new Cleanups(_shard.CleanupOf), _shard.Replica.NowMs, _shard.Replica.Current.State);

@@ -12,6 +12,12 @@ public sealed record CompactorOptions
     /// <summary>The most merge jobs that a pass runs on this broker at a time.</summary>
     public int MergeJobs { get; init; } = UsualMergeJobs;
 
+    /// <summary>The same for jobs of compaction by key.</summary>
+    public int CleaningJobs { get; init; } = UsualMergeJobs;
+
+    /// <summary>Whether brokers keep their uploads in memory until they are merged.</summary>
+    public bool RetainsUnmerged { get; init; }
+
     /// <summary>
     /// The most memory that a pass may use (<c>--compaction-memory</c>), in bytes. Half of it is for records to merge
     /// or for the keys of a partition, a quarter for records to write.

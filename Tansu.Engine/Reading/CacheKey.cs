@@ -12,6 +12,13 @@ public readonly record struct CacheKey(int Shard, long EntryNumber, string? Obje
     /// <summary>Value of <see cref="Position"/> for a whole payload or data object.</summary>
     public const int Whole = -1;
 
+    /// <summary>Value of <see cref="Position"/> for a whole source whose batches are not checked.</summary>
+    internal const int Unchecked = Whole - 1;
+
+    /// <summary>The entry or data object, for the key of a whole one.</summary>
+    internal ChunkSource Source =>
+        ObjectName is null ? ChunkSource.NewInlineEntry(EntryNumber) : ChunkSource.NewDataObject(ObjectName);
+
     /// <summary>The key of a position in a chunk's entry or object.</summary>
     internal static CacheKey Of(int shard, Chunk chunk, int position) => chunk.Source.IsInlineEntry
         ? new CacheKey(shard, chunk.Source.entryNumber, null, position)

@@ -11,7 +11,7 @@ namespace Tansu.Engine.Reading;
 /// </summary>
 /// <param name="capacityBytes">The most bytes of all regions (<c>--cache-bytes</c>); 0 keeps nothing.</param>
 /// <param name="regions">The number of regions, unless they would exceed 8 MiB. A larger block is allocated.</param>
-public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Regions)
+public sealed partial class RecordCache(long capacityBytes, int regions = RecordCache.Regions)
 {
     /// <summary>The usual number of regions, so that evicting one removes only a small part.</summary>
     public const int Regions = 8;
@@ -33,12 +33,10 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
 
     private readonly int _regionBytes = (int)Math.Clamp(capacityBytes / regions, 0, MaxRegionBytes);
 
-    /// <summary>Memory of evicted regions that nobody reads any more, for new regions.</summary>
-    private readonly Stack<byte[]> _spares = new();
+    /// <summary>Evicted regions that nobody reads any more, the oldest first. New regions take their memory.</summary>
+    private readonly List<Region> _spares = [];
 
-    /// <summary>
-    /// Bytes of evicted regions that are still being read. Together with spare memory, at most half of the capacity.
-    /// </summary>
+    /// <summary>Bytes of evicted regions that are still being read; at most half of the capacity.</summary>
     private long _leasedBytes;
     private Region? _newest;
     private long _bytes;
@@ -51,7 +49,7 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
     /// <summary>Number of requests for blocks that the cache did not have.</summary>
     public long Misses => Interlocked.Read(ref _misses);
 
-    /// <summary>Bytes of all regions; never more than the capacity.</summary>
+    /// <summary>Bytes of the ring's regions; never more than the capacity.</summary>
     public long Bytes
     {
         get
@@ -98,6 +96,30 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
         }
     }
 
+    /// <summary>Copies a part of a block; false if there is none. Counts neither a hit nor a miss.</summary>
+    /// <param name="key">The block's key.</param>
+    /// <param name="position">The first byte within the block.</param>
+    /// <param name="destination">The memory to fill.</param>
+    /// <param name="isInRing">Whether the block would be here even if it were merged.</param>
+    internal bool TryCopy(CacheKey key, int position, Span<byte> destination, out bool isInRing)
+    {
+        using var lease = new RecordLease();
+        Block block;
+        lock (_lock)
+        {
+            if (!_blocks.TryGetValue(key, out block) || destination.Length > block.Length - position)
+            {
+                return isInRing = false;
+            }
+
+            isInRing = !block.Region.IsRetained;
+            lease.Take(this, block.Region);
+        }
+
+        block.Memory.Span.Slice(position, destination.Length).CopyTo(destination);
+        return true;
+    }
+
     /// <summary>Whether the cache has a block now. Counts neither a hit nor a miss.</summary>
     internal bool Has(CacheKey key)
     {
@@ -132,33 +154,11 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
     /// Reserves memory for a block in the newest region; null if there is none. The memory is not reused until the
     /// lease is disposed, even if the block is never published.
     /// </summary>
-    internal Block? Reserve(int length, RecordLease lease)
-    {
-        if (!Accepts(length))
-        {
-            return null;
-        }
+    internal Block? Reserve(int length, RecordLease lease) => Reserve(length, lease, isRetainable: false);
 
-        lock (_lock)
-        {
-            if (_newest is null || _newest.Bytes.Length - _newest.Used < length || _newest.Keys.Count >= BlocksPerRegion)
-            {
-                var size = Math.Max(_regionBytes, length);
-                if (!TryMakeRoom(size) || TryTakeMemory(size) is not { } bytes)
-                {
-                    return null;
-                }
-
-                _newest = new Region(bytes, isRing: true);
-                Include(_newest);
-            }
-
-            var block = new Block(_newest, _newest.Used, length);
-            _newest.Used += length;
-            lease.Take(this, _newest);
-            return block;
-        }
-    }
+    /// <summary>Does the same for a whole entry or data object, which is retained until it is merged.</summary>
+    internal Block? ReserveSource(int length, RecordLease lease) =>
+        Reserve(length, lease, isRetainable: RetainedLimit is not null);
 
     /// <summary>
     /// Lets readers find a reserved block, which has been written. If the key exists, its block stays.
@@ -171,6 +171,8 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
             if (!block.Region.IsEvicted && _blocks.TryAdd(key, block))
             {
                 block.Region.Keys.Add(key);
+                _retainedBlocks += block.Region.IsRetained ? 1 : 0;
+                block.Region.NoteUse(_sweeps);
             }
         }
     }
@@ -194,6 +196,45 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
         }
     }
 
+    private Block? Reserve(int length, RecordLease lease, bool isRetainable)
+    {
+        if (!Accepts(length))
+        {
+            return null;
+        }
+
+        Block block;
+        lock (_lock)
+        {
+            ref var newest = ref isRetainable ? ref _newestOfSources : ref _newest;
+            if (newest is null
+                || newest.Bytes.Length - newest.Used < length
+                || newest.Keys.Count >= BlocksPerRegion)
+            {
+                var size = Math.Max(_regionBytes, length);
+                if (!TryMakeRoom(size) || TryTakeMemory(size) is not { } bytes)
+                {
+                    return null;
+                }
+
+                newest = new Region(bytes, isRing: true) { IsRetainable = isRetainable };
+                Include(newest);
+            }
+
+            block = new Block(newest, newest.Used, length);
+            newest.Used += length;
+            newest.NoteUse(_sweeps);
+            lease.Take(this, newest);
+        }
+
+        if (block.Start == 0)
+        {
+            OnGrown?.Invoke();
+        }
+
+        return block;
+    }
+
     /// <summary>Whether the cache is large enough for a block of this length.</summary>
     private bool Accepts(int length) => length <= capacityBytes;
 
@@ -203,9 +244,10 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
     /// </summary>
     private byte[]? TryTakeMemory(int length)
     {
-        if (length == _regionBytes && _spares.TryPop(out var spare))
+        if (length == _regionBytes && _spares is [.., var spare])
         {
-            return spare;
+            _spares.RemoveAt(_spares.Count - 1);
+            return spare.Bytes;
         }
 
         try
@@ -233,15 +275,21 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
     /// </summary>
     private bool TryMakeRoom(int length)
     {
-        while (_bytes + length > capacityBytes || _blocks.Count >= MaxBlocks)
+        while (_bytes + length > capacityBytes || _blocks.Count - _retainedBlocks >= MaxBlocks)
         {
             var oldest = _regions.Peek();
+            if (TryRetain(oldest))
+            {
+                continue;
+            }
+
             if (oldest.Leases > 0 && _leasedBytes + oldest.Bytes.Length > capacityBytes / 2)
             {
                 return false;
             }
 
             _regions.Dequeue();
+            _bytes -= oldest.Bytes.Length;
             Evict(oldest);
             if (oldest.Leases > 0)
             {
@@ -262,7 +310,7 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
         Invariant.Require(region is { IsEvicted: true, Leases: 0 }, "memory is reused only when nobody can read it");
         if (region.IsRing && region.Bytes.Length == _regionBytes)
         {
-            _spares.Push(region.Bytes);
+            _spares.Add(new Region(region.Bytes, isRing: true) { UsedInSweep = _sweeps });
         }
     }
 
@@ -271,16 +319,18 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
     /// </summary>
     private void DropSpares()
     {
-        while (_spares.Count > 0 && _leasedBytes + (_spares.Count * (long)_regionBytes) > capacityBytes / 2)
+        while (_spares.Count > 0 && HasTooManySpares())
         {
-            _spares.Pop();
+            _spares.RemoveAt(0);
         }
     }
+
+    private bool HasTooManySpares() =>
+        _leasedBytes + _retainedBytes + (_spares.Count * (long)_regionBytes) > (capacityBytes / 2) + RetainedLimitBytes;
 
     private void Evict(Region region)
     {
         region.IsEvicted = true;
-        _bytes -= region.Bytes.Length;
         foreach (var key in region.Keys)
         {
             _blocks.Remove(key);
@@ -289,6 +339,11 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
         if (region == _newest)
         {
             _newest = null;
+        }
+
+        if (region == _newestOfSources)
+        {
+            _newestOfSources = null;
         }
     }
 
@@ -319,5 +374,24 @@ public sealed class RecordCache(long capacityBytes, int regions = RecordCache.Re
 
         /// <summary>Whether the region no longer belongs to the cache.</summary>
         public bool IsEvicted { get; set; }
+
+        /// <summary>Whether the blocks are whole sources, which are retained until they are merged.</summary>
+        public bool IsRetainable { get; init; }
+
+        /// <summary>Whether some records may still wait for merging.</summary>
+        public bool IsUnmerged { get; set; }
+
+        /// <summary>Whether the region has left the ring, and stays for merging.</summary>
+        public bool IsRetained { get; set; }
+
+        /// <summary>The number of sweeps before the last write, or before the region became spare.</summary>
+        public long UsedInSweep { get; set; }
+
+        /// <summary>Notes that a block was reserved or published.</summary>
+        public void NoteUse(long sweeps)
+        {
+            IsUnmerged = IsRetainable;
+            UsedInSweep = sweeps;
+        }
     }
 }

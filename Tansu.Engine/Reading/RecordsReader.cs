@@ -150,17 +150,19 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         return read.Failure is null ? read.Records : throw read.Failure;
     }
 
-    /// <summary>
-    /// Copies a chunk's bytes, with offsets set, from the cache; false if the cache does not have them.
-    /// </summary>
+    /// <summary>Copies a chunk's bytes from the cache, unchecked; false if the cache does not have them.</summary>
     /// <param name="chunk">The chunk.</param>
     /// <param name="destination">Memory of the chunk's length.</param>
-    internal bool TryCopy(Chunk chunk, Span<byte> destination)
+    /// <param name="isRecent">Whether consumers would find the chunk in the cache even without merging.</param>
+    internal bool TryCopy(Chunk chunk, Span<byte> destination, out bool isRecent)
     {
-        using var lease = new RecordLease();
-        var bytes = Cached(chunk, lease);
-        bytes.Span.CopyTo(destination);
-        return !bytes.IsEmpty;
+        if (cache.TryCopy(Key(chunk, CacheKey.Whole), chunk.Position, destination, out isRecent)
+            || cache.TryCopy(Key(chunk, chunk.Position), 0, destination, out isRecent))
+        {
+            return true;
+        }
+
+        return cache.TryCopy(Key(chunk, CacheKey.Unchecked), chunk.Position, destination, out _);
     }
 
     /// <summary>Caches a copy of a chunk's bytes, which have their offsets set, if there is room.</summary>
@@ -205,7 +207,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     internal KeptRecords? Copy(long entryNumber, IReadOnlyList<ShardEvent> events, WrittenPayload written)
     {
         var lease = new RecordLease();
-        if (written.Length == 0 || cache.Reserve(written.Length, lease) is not { } block)
+        if (written.Length == 0 || cache.ReserveSource(written.Length, lease) is not { } block)
         {
             return null;
         }

@@ -18,9 +18,6 @@ public sealed class ZoneReads
 {
     private const string Service = "zone-read";
 
-    /// <summary>The position in the cache's key of a whole source whose batches are not checked.</summary>
-    private const int Unchecked = CacheKey.Whole - 1;
-
     /// <summary>The number of the newest sources that count as recent.</summary>
     private const int MaxSources = 1024;
 
@@ -165,7 +162,7 @@ public sealed class ZoneReads
         if (!_cache.TryGet(range.Source, lease, out var whole))
         {
             await LoadOnceAsync(range).Settled();
-            _cache.TryGet(range.Source with { Position = Unchecked }, lease, out whole);
+            _cache.TryGet(range.Source with { Position = CacheKey.Unchecked }, lease, out whole);
         }
 
         return range.Length <= whole.Length - range.Position ? whole.Slice(range.Position, range.Length) : default;
@@ -193,12 +190,12 @@ public sealed class ZoneReads
         // Leave the lock.
         await Task.Yield();
         using var lease = new RecordLease();
-        if (_cache.Reserve(length, lease) is { } block)
+        if (_cache.ReserveSource(length, lease) is { } block)
         {
             await (source.ObjectName is { } name
                 ? _blobs.ReadAsync(name, 0, block.Memory, CancellationToken.None)
                 : _logs[source.Shard].ReadPayloadAsync(source.EntryNumber, 0, block.Memory, CancellationToken.None));
-            _cache.Publish(source with { Position = Unchecked }, block);
+            _cache.Publish(source with { Position = CacheKey.Unchecked }, block);
         }
     }
 

@@ -337,6 +337,8 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
         text.Counter("tansu_cache_hits_total", "Record blocks served from the cache.").Sample(cache.Hits);
         text.Counter("tansu_cache_misses_total", "Record blocks read from the store after a cache miss.").Sample(cache.Misses);
         text.Gauge("tansu_cache_bytes", "Size of the record cache.").Sample(cache.Bytes);
+        text.Gauge("tansu_cache_unmerged_bytes", "Memory beyond the record cache for records that await merging.")
+            .Sample(cache.RetainedBytes);
         text.Gauge("tansu_read_ahead_bytes", "Record bytes prefetched for lagging consumers.").Sample(cache.Ahead.Bytes);
     }
 

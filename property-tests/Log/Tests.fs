@@ -34,6 +34,7 @@ let tests =
         KeepingUp.tests
         CleaningJobs.tests
         ReadingAhead.tests
+        Retaining.tests
         Slicing.tests
         Planning.tests
         Costs.tests

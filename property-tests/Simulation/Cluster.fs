@@ -187,6 +187,7 @@ type World(scheduler: Scheduler, settings: Settings) =
             nameof options.NodeLease, settings.NodeLease
             nameof options.CommitInterval, settings.CommitInterval
             nameof options.CacheBytes, (if has Feature.Zones then 50_000L else 2000L)
+            nameof options.UnmergedBytes, (if has Feature.MergingElsewhere then 1_000_000L else 0L)
             nameof options.ReadAheadBytes, 3000L
             nameof options.GroupDefaults, settings.ShareConfigs
             nameof options.GroupInitialRebalanceDelay, TimeSpan.FromMilliseconds 200.0

@@ -12,7 +12,7 @@ type Feature =
     | Zones
     /// All brokers are one node, so that each of them keeps house and writes tables.
     | OneAddress
-    /// Passes have no time to rest, and give jobs to linked brokers.
+    /// Passes have no time to rest, and give jobs to linked brokers. Brokers retain their unmerged records.
     | MergingElsewhere
     /// Late requests to the stores are sent a second time.
     | Hedging

@@ -70,7 +70,7 @@ internal sealed class CleaningJobs(
         var helper = job.Bytes > MaxHelpedBytes ? null : (findHelpers?.Invoke() ?? []).Where(IsFree).MinBy(BytesAt);
 
         // A local disk has no latency to hide, and each job checks its free space alone.
-        var width = Options is { Disk: not null, HasDataStore: false } ? 1 : Options.MergeJobs;
+        var width = Options is { Disk: not null, HasDataStore: false } ? 1 : Options.CleaningJobs;
         if (_running.Count(static one => one.Helper is null) < width
             && (helper is null || BytesAt(null) <= BytesAt(helper))
             && scope.MergeMemory.TryHoldForCleaning(memoryBytes))

@@ -3,6 +3,9 @@ namespace Tansu.Engine.Compaction;
 /// <summary>Another broker that writes segments for this broker's pass over a shard.</summary>
 public interface IMergeHelper
 {
+    /// <summary>The broker's id, which is in the names of its data objects and in its entries.</summary>
+    Guid Id { get; }
+
     /// <summary>
     /// Passes a job to <see cref="Compactor.HelpAsync"/> of that broker, and returns the result. After a failure or an
     /// empty result the pass does the job without that broker.

@@ -6,7 +6,11 @@ namespace Tansu.Engine.Compaction;
 /// <summary>Knows which jobs of a plan wait, and which run at which broker. For one thread.</summary>
 /// <param name="planned">The jobs. Each is emptied when its turn comes, since it keeps old lists in memory.</param>
 /// <param name="helpers">The other brokers.</param>
-internal sealed class JobQueue(ChunkRange[][] planned, IReadOnlyList<IMergeHelper> helpers)
+/// <param name="uploaders">
+/// For each job, the broker that has its records in memory: a helper's index, the number of helpers for this broker,
+/// or -1. Null if none is known.
+/// </param>
+internal sealed class JobQueue(ChunkRange[][] planned, IReadOnlyList<IMergeHelper> helpers, int[]? uploaders)
 {
     private readonly List<IMergeHelper> _helpers = [.. helpers];
     private readonly List<RunningJob> _running = [];
@@ -40,12 +44,21 @@ internal sealed class JobQueue(ChunkRange[][] planned, IReadOnlyList<IMergeHelpe
     public IMergeHelper? LeastBusyHelper(int most) =>
         _helpers.MinBy(RunningAt) is { } helper && RunningAt(helper) < most ? helper : null;
 
+    /// <summary>Whether this broker has the records of a job in memory.</summary>
+    public bool IsUploadedHere(MergeJob job) => job.Uploader == helpers.Count;
+
+    /// <summary>The helper that has a job's records in memory; null if it has failed or has this many jobs.</summary>
+    public IMergeHelper? FreeUploader(MergeJob job, int most) =>
+        helpers.ElementAtOrDefault(job.Uploader) is { } helper && _helpers.Contains(helper) && RunningAt(helper) < most
+            ? helper
+            : null;
+
     /// <summary>The next waiting job.</summary>
     public MergeJob Peek(Func<ChunkRange[], MergeJob> copy)
     {
         if (_copied.Count == 0)
         {
-            _copied.Push(copy(planned[_next]));
+            _copied.Push(copy(planned[_next]) with { Uploader = uploaders?[_next] ?? -1 });
             planned[_next++] = [];
         }
 

@@ -13,6 +13,9 @@ internal sealed record MergeJob(MergePart[] Parts, long NotBeforeMs)
     /// <summary>The number of chunks.</summary>
     public int ChunkCount { get; } = Parts.Sum(static part => part.Chunks.Length);
 
+    /// <summary>The number that <see cref="JobQueue"/> has for the broker with the records in memory.</summary>
+    public int Uploader { get; init; } = -1;
+
     /// <summary>Copies the chunks of a planned job.</summary>
     public static MergeJob Of(ChunkRange[] ranges, ShardState state, long notBeforeMs) => new(
         Array.ConvertAll(ranges, range => new MergePart(

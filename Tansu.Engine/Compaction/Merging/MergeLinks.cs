@@ -40,6 +40,8 @@ public static class MergeLinks
     /// <summary>A record, so that the helpers of two lists are equal.</summary>
     private sealed record LinkedHelper(Peers Peers, Peer Peer, int Shard, TimeSpan Timeout) : IMergeHelper
     {
+        public Guid Id => Peer.Card.Id;
+
         public Task<ReadOnlyMemory<byte>> MergeAsync(ReadOnlyMemory<byte> job) => CallAsync(Merging, job, Timeout);
 
         // A broker of 0.7.0 would never respond.

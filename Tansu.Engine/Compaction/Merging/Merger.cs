@@ -4,7 +4,8 @@ using Tansu.Domain;
 namespace Tansu.Engine.Compaction;
 
 /// <summary>
-/// Runs the jobs of a plan: one at a time while there is time to rest, otherwise side by side and on other brokers too.
+/// Runs the jobs of a plan: one at a time while there is time to rest, otherwise side by side. A job goes to the broker
+/// that has its records in memory, or in a hurry to the least busy one.
 /// </summary>
 internal sealed class Merger(
     MergeMemory memory, Pace pace, CompactorOptions options, Func<IReadOnlyList<IMergeHelper>>? helpers)
@@ -16,6 +17,9 @@ internal sealed class Merger(
 
     /// <summary>The memory for the reads of a job beside others. Three such jobs fill the usual memory.</summary>
     private long HurriedReadBytes => options.MemoryBytes / 6;
+
+    /// <summary>The most jobs on this broker. On a slow link, more would only take bandwidth from clients.</summary>
+    private double OwnJobs => Math.Min(options.MergeJobs, CompactorOptions.UsualMergeJobs * memory.Uploads.Width);
 
     /// <summary>Writes the segments of another broker's job. The result is empty if the job was not done.</summary>
     public async Task<ReadOnlyMemory<byte>> HelpAsync(CompactionScope scope, MergeJob job)
@@ -46,9 +50,10 @@ internal sealed class Merger(
         var left = CompactionPlan.freshCount(options.Limits, state());
         do
         {
-            var jobs = CompactionPlan.freshJobs(options.Limits, options.JobBytes, state());
+            var others = helpers?.Invoke() ?? [];
+            var (jobs, uploaders) = PlanFresh(scope, state(), others);
             left = jobs.Length == 0 ? 0 : left - jobs.Sum(static job => job.Sum(static range => (long)range.Count));
-            if (!await RunAsync(scope, jobs))
+            if (!await RunAsync(scope, new JobQueue(jobs, others, uploaders)))
             {
                 return false;
             }
@@ -72,9 +77,32 @@ internal sealed class Merger(
     }
 
     /// <summary>Merges the chunks of jobs, and empties them; false without the claim or the disk space.</summary>
-    public async Task<bool> RunAsync(CompactionScope scope, ChunkRange[][] jobs)
+    public Task<bool> RunAsync(CompactionScope scope, ChunkRange[][] jobs) =>
+        RunAsync(scope, new JobQueue(jobs, helpers?.Invoke() ?? [], uploaders: null));
+
+    private (ChunkRange[][] Jobs, int[]? Uploaders) PlanFresh(
+        CompactionScope scope, ShardState state, IReadOnlyList<IMergeHelper> others)
     {
-        var queue = new JobQueue(jobs, helpers?.Invoke() ?? []);
+        if (!options.RetainsUnmerged || others.Count == 0)
+        {
+            return (CompactionPlan.freshJobs(options.Limits, options.JobBytes, state), null);
+        }
+
+        List<string> ids = [.. others.Select(static other => $"{other.Id:N}"), $"{scope.Replica.Self:N}"];
+        var writer = ids.IndexOf($"{scope.Replica.WriterId:N}");
+        var uploaders = new Dictionary<string, int>();
+        var plan = MergeRouting.freshJobs(options.Limits, options.JobBytes, ids.Count, UploaderOf, state);
+        return (plan.Jobs, plan.Uploaders);
+
+        // The state does not say who wrote an entry, but a log rarely changes its writer.
+        int UploaderOf(ChunkSource source) =>
+            source.ObjectName is not { } name ? writer
+            : uploaders.TryGetValue(name, out var known) ? known
+            : uploaders[name] = ids.FindIndex(name.Contains);
+    }
+
+    private async Task<bool> RunAsync(CompactionScope scope, JobQueue queue)
+    {
         try
         {
             while (queue.Count > 0)
@@ -154,9 +182,11 @@ internal sealed class Merger(
             }
 
             var readBytes = pace.IsHurried ? HurriedReadBytes : options.MemoryBytes;
-            var helper = pace.IsHurried ? queue.LeastBusyHelper(CompactorOptions.UsualMergeJobs) : null;
+            var uploader = queue.FreeUploader(job, CompactorOptions.UsualMergeJobs);
+            var helper = uploader ?? (pace.IsHurried ? queue.LeastBusyHelper(CompactorOptions.UsualMergeJobs) : null);
             var begun = options.TimeProvider.GetTimestamp();
-            var isOwnTurn = queue.RunningAt(null) < (helper is null ? options.MergeJobs : queue.RunningAt(helper));
+            var ownJobs = helper is null || queue.IsUploadedHere(job) ? OwnJobs : queue.RunningAt(helper);
+            var isOwnTurn = uploader is null && queue.RunningAt(null) < ownJobs;
             if (isOwnTurn && memory.TryHold(job.Bytes + readBytes))
             {
                 queue.Start(helper: null, begun, MergeHereAsync(job, readBytes));

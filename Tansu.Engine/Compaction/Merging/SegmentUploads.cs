@@ -20,6 +20,9 @@ internal sealed class SegmentUploads
     /// <summary>The most uploads at a time.</summary>
     private double _width = 1;
 
+    /// <summary>The number of uploads at a time that the link has room for.</summary>
+    public double Width => Volatile.Read(ref _width);
+
     /// <summary>Runs the upload of a segment with this many bytes, when its turn has come.</summary>
     public async Task RunAsync(int bytes, TimeProvider clock, Func<ValueTask> uploadAsync)
     {

@@ -139,6 +139,7 @@ type private Topic(random: Random, partitions: int, memoryBytes: int64, limits: 
             for clean in helpers ->
                 {
                     new IMergeHelper with
+                        member _.Id = Guid.Empty
                         member _.MergeAsync _ = Task.FromResult ReadOnlyMemory.Empty
                         member _.CleanAsync(job, _) = clean job
                 }

@@ -73,6 +73,7 @@ type private Uploads(together: int) =
 
 let private helperBy (merge: ReadOnlyMemory<byte> -> Task<ReadOnlyMemory<byte>>) = {
     new IMergeHelper with
+        member _.Id = Guid.Empty
         member _.MergeAsync job = merge job
         member _.CleanAsync(job, _) = merge job
 }

@@ -397,9 +397,8 @@ let private compacted =
 
             one.reader.LeaderEpoch <- 1
             one.reader.Keep(chunk, Buffers.ReadOnlySequence bytes)
-            let served = Array.zeroCreate<byte> bytes.Length
-            Expect.isTrue (one.reader.TryCopy(chunk, Span served)) "cached"
-            Expect.equal (baseOffsets (ReadOnlyMemory served)) [ 7L; 20L; 30L ] "the offsets"
+            use lease = new RecordLease()
+            Expect.equal (baseOffsets (one.reader.Cached(chunk, lease))) [ 7L; 20L; 30L ] "the offsets"
         })
 
 let tests = testList "reading" [ reading; compacted; waiting ]

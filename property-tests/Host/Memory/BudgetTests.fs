@@ -63,6 +63,14 @@ let private fits (store: string) (standby: string option) (hasTables: bool) =
 
                 let size = $"{containerBytes / mebi} MiB and {cores} cores"
                 Expect.isLessThanOrEqual (List.sum budgets) limitBytes $"the budgets of {size}"
+
+                // Unmerged records take the place of an empty state. Jobs beyond the usual ones take that of the heap.
+                let jobBytes =
+                    int64 (plan.MergeJobs - plan.CleaningJobs) / 3L * 2L * plan.CompactionBytes
+
+                let merging = max 0L (plan.UnmergedBytes - plan.StateBytes) + jobBytes
+                Expect.isLessThanOrEqual (List.sum budgets + merging) limitBytes $"with merging at {size}"
+                Expect.isLessThanOrEqual plan.UnmergedBytes (heapBytes / 2L) size
                 Expect.isGreaterThanOrEqual plan.LargeRequestBytes (min (heapBytes / 20L) (512L * mebi)) size
 
 let tests =
@@ -79,6 +87,23 @@ let tests =
                 ] do
                 for standby in [ None; Some "file:///standby"; Some "s3://bucket/standby" ] do
                     fits store standby hasTables
+
+        testCase "for merging grow with the memory on an object store, unless flags set them"
+        <| fun () ->
+            let s3 = "--storage-engine=s3://bucket/store"
+
+            for arguments, heapMiB, expected in
+                [
+                    [ s3 ], 128L, (0L, 3)
+                    [ s3 ], 896L, (367L, 3)
+                    [ s3 ], 3968L, (1984L, 15)
+                    [ s3; "--compaction-memory=32MiB" ], 3968L, (1984L, 3)
+                    [ s3; "--cache-bytes=64MiB" ], 3968L, (0L, 3)
+                    [ "--storage-engine=file:///store" ], 3968L, (0L, 3)
+                    [ "--storage-engine=postgres://host/store" ], 3968L, (0L, 3)
+                ] do
+                let plan = MemoryPlan.For(optionsOf arguments, heapMiB * mebi, 2)
+                Expect.equal (plan.UnmergedBytes / mebi, plan.MergeJobs) expected $"{arguments} with {heapMiB} MiB"
 
         testCase "that reject do not shrink for tables or a store in memory"
         <| fun () ->

@@ -236,7 +236,12 @@ let private checkAll (scenarios: (string * (SleepingCluster -> Task<unit>)) list
 let command = "scale-to-zero"
 
 let check arguments =
-    checkAll (scenarios @ Waking.scenarios @ SleepingYear.shortScenarios) arguments
+    checkAll
+        (scenarios
+         @ Waking.scenarios
+         @ MergingFromMemory.scenarios
+         @ SleepingYear.shortScenarios)
+        arguments
 
 let yearCommand = "sleeping-year"
 

@@ -7,6 +7,7 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
+open Tansu.PropertyTests.Codec
 
 /// A connection to a `SleepingBroker`, all of whose requests must succeed. Topics have one partition.
 type internal WakingClient(cluster: SleepingCluster, broker: SleepingBroker) =
@@ -43,6 +44,18 @@ type internal WakingClient(cluster: SleepingCluster, broker: SleepingBroker) =
             succeeds response
             return response.Topics[0].Partitions[0].Offset
         }
+
+    let valuesOf (batches: ReadOnlyMemory<byte>) =
+        let values = ResizeArray<string>()
+        let mutable found = RecordBatches(batches).GetEnumerator()
+
+        while found.MoveNext() do
+            let batch = batches.Slice(found.Current.Position, found.Current.TotalLength)
+
+            for _, record in RecordsSamples.readWithOffsets (batch.ToArray()) do
+                values.Add(Encoding.UTF8.GetString record.Value.Value)
+
+        values
 
     member _.Close() = wire.Close()
 
@@ -113,6 +126,21 @@ type internal WakingClient(cluster: SleepingCluster, broker: SleepingBroker) =
                 wire.Send<_, OffsetFetchResponse>(timeout, 7, Requests.stableOffset group topic 0)
 
             return response.Topics[0].Partitions[0].CommittedOffset >= 0L
+        }
+
+    /// Returns the values of a topic without gaps.
+    member _.ReadAll(topic: string) =
+        task {
+            let values = ResizeArray<string>()
+            let! last = offsetAt false topic -1L
+
+            while int64 values.Count < last do
+                let request = Requests.fetch false timeout 1_000_000 topic 0 (int64 values.Count)
+                let! response = wire.Send<_, FetchResponse>(timeout, 12, request)
+                succeeds response
+                values.AddRange(valuesOf (response.Responses[0].Partitions[0].Records.Joined()))
+
+            return List.ofSeq values
         }
 
     member _.LogStartOffset(topic: string) = offsetAt false topic -2L
