@@ -104,6 +104,14 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}"
           runbook_url: docs/operations/runbook.md#unblock-a-stuck-consumer
+      - alert: TansuGroupLosesRecords
+        # The last value bridges a restart of the broker or the consumer.
+        expr: max by (cluster, namespace, job, app, group, topic) (last_over_time(tansu_group_expired_records[3m])) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} records of {{ $labels.topic }} expired before group {{ $labels.group }} read them"
+          runbook_url: docs/operations/runbook.md#records-that-expire-unread
       - alert: TansuNothingCompacted
         expr: >-
           sum by (cluster, namespace, job, app) (rate(tansu_commit_bytes_sum[1h])) > 100000

@@ -11,16 +11,32 @@ namespace Tansu.Broker.Core;
 /// <summary>A group's time lag in a partition, or <see cref="TimeLag.Unknown"/>.</summary>
 internal readonly record struct PartitionLag(Topic Topic, int Partition, long LagMs, bool IsStalled)
 {
+    /// <summary>The records that were deleted before the group's members read them.</summary>
+    public long ExpiredRecords { get; init; }
+
     /// <summary>The longest of the known lags; null if that is 0 while others are unknown.</summary>
     public static long? LongestMs(IReadOnlyCollection<PartitionLag> lags) =>
         lags.Any(static one => one.LagMs > 0) ? lags.Max(static one => one.LagMs)
         : lags.Any(static one => one.LagMs == TimeLag.Unknown) ? null
         : 0;
+
+    /// <summary>Adds up the records that expired unread.</summary>
+    public static long TotalExpired(IEnumerable<PartitionLag> lags)
+    {
+        var total = 0L;
+        foreach (var lag in lags)
+        {
+            total += lag.ExpiredRecords;
+        }
+
+        return total;
+    }
 }
 
 /// <summary>
-/// Drives <see cref="TimeLag"/> and <see cref="Stall"/> for the metric, the command line and the console. It samples
-/// the groups from memory, and reads the store only for lags that have been asked for. Safe for any thread.
+/// Drives <see cref="TimeLag"/>, <see cref="Stall"/> and <see cref="Expiry"/> for the metrics, the command line and the
+/// console. It samples the groups from memory, and reads the store only for lags that have been asked for. Safe for any
+/// thread.
 /// </summary>
 internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
 {
@@ -98,7 +114,8 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
             var nowMs = clock.NowMs();
             watched = Observe(groupId, group, positions, nowMs);
             var canStall = !group.Members.IsEmpty || _runs.ContainsKey(groupId);
-            unknown = [.. watched.Where(one => TimeLag.needsSearch(canStall, SightOf(one, nowMs), one.Position))
+            unknown = [.. watched.Where(static one => one.HasRecords)
+                .Where(one => TimeLag.needsSearch(canStall, SightOf(one, nowMs), one.Position))
                 .OrderByDescending(static one => one.Shard.Partition(one.Key).HighWatermark - one.Position.Next)
                 .Take(SearchesPerRequest)];
         }
@@ -145,8 +162,7 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
                 if (Stall.observe(nowMs, asOfMs, group, earlier.GetValueOrDefault(groupId)) is { } runs)
                 {
                     _runs[groupId] = runs;
-                    Observe(groupId, group, GroupProgress.PositionsOf(group, cluster.Catalog), nowMs)
-                        .ForEach(one => SightOf(one, nowMs));
+                    Observe(groupId, group, GroupProgress.PositionsOf(group, cluster.Catalog), nowMs);
                 }
                 else
                 {
@@ -167,23 +183,28 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
         var watched = new List<Watched>();
         GroupPosition[] all = [.. positions];
         var rank = GroupProgress.RankOf(group, all);
+        var isRunning = group is { Members.IsEmpty: false } || _runs.ContainsKey(groupId);
         foreach (var (topic, index, offset, commitMs) in all)
         {
             var key = new TopicPartition(topic.Id, index);
             var shard = cluster.ShardOf(topic, index);
             var partition = shard.Partition(key);
             var next = Math.Max(offset, partition.LogStartOffset);
-            if (next >= partition.HighWatermark)
+            if ((isRunning ? offset : next) >= partition.HighWatermark)
             {
                 _positions.Remove((groupId, key));
                 continue;
             }
 
             var one = _positions.Find((groupId, key));
-            var position = TimeLag.observe(nowMs, next, commitMs, one?.Position);
+            var hasRecords = next < partition.HighWatermark;
+            var position = TimeLag.observe(nowMs, next, commitMs, hasRecords ? one?.Position : null);
             one ??= new(topic, shard, key) { Position = position };
             one.Position = position;
             one.Rank = rank;
+            one.HasRecords = hasRecords;
+            one.Due = hasRecords ? one.Due : null;
+            one.Unread = isRunning ? Expiry.observe(offset, commitMs, SightOf(one, nowMs), one.Unread) : null;
             one.IsKept = _positions.TryKeep((groupId, key), one, rank, nowMs);
             watched.Add(one);
         }
@@ -199,6 +220,11 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
         var sights = watched.ConvertAll(one => SightOf(one, nowMs));
         foreach (var (one, sight) in watched.Zip(sights))
         {
+            if (!one.HasRecords)
+            {
+                continue;
+            }
+
             one.Position = TimeLag.estimate(sight, one.Position);
             one.CanStall = runs is not null;
             if (one.IsKept && one.Due is null && TimeLag.isSearchDue(one.CanStall, sight, one.Position))
@@ -209,11 +235,18 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
         }
 
         var isBusy = runs is not null && watched.Exists(one => Stall.isWorkedOn(runs, one.Position));
-        return [.. watched.Zip(sights, (one, sight) => new PartitionLag(
-            one.Topic,
-            one.Key.Partition,
-            TimeLag.lagMs(sight, one.Position),
-            runs is not null && Stall.isStalled(nowMs, runs, isBusy, one.Topic.Name, one.Position)))];
+        return [.. watched.Zip(sights, LagOf)];
+
+        PartitionLag LagOf(Watched one, PartitionSight sight)
+        {
+            var lagMs = one.HasRecords ? TimeLag.lagMs(sight, one.Position) : 0;
+            var isStalled = runs is not null && Stall.isStalled(nowMs, runs, isBusy, one.Topic.Name, one.Position);
+            var expired = group is null || one.Unread is null ? 0 : Expiry.count(group, lagMs, sight, one.Unread);
+            return new(one.Topic, one.Key.Partition, lagMs, isStalled)
+            {
+                ExpiredRecords = expired > 0 && runs!.Reads.Value(one.Topic.Name) ? expired : 0,
+            };
+        }
     }
 
     /// <summary>Takes the next searches that are still needed. Positions in the same chunk share one.</summary>
@@ -304,6 +337,12 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
         public TopicPartition Key => key;
 
         public required LagPosition Position { get; set; }
+
+        /// <summary>The committed offset of a running group; null for a stopped one.</summary>
+        public ExpiryPosition? Unread { get; set; }
+
+        /// <summary>Whether any of the unread offsets is left. Retention may have deleted them all.</summary>
+        public bool HasRecords { get; set; }
 
         public long Rank { get; set; }
 

@@ -44,6 +44,7 @@ internal static class LagWork
         var report = new LagTimesReport(topic.Name, [.. unknown], [.. unknown])
         {
             Stalled = [.. lags.Where(static one => one.IsStalled).Select(static one => one.Partition)],
+            Expired = new long[topic.PartitionCount],
         };
         foreach (var position in positions)
         {
@@ -54,6 +55,7 @@ internal static class LagWork
         foreach (var lag in lags)
         {
             report.LagsMs[lag.Partition] = lag.LagMs;
+            report.Expired[lag.Partition] = lag.ExpiredRecords;
         }
 
         return report;

@@ -135,6 +135,9 @@ internal sealed record LagTimesReport(string Topic, long[] CommitTimesMs, long[]
 {
     /// <summary>The stalled partitions; null from brokers up to 0.7.0.</summary>
     public int[]? Stalled { get; set; }
+
+    /// <summary>The records that expired before the members read them; null from brokers up to 0.8.0.</summary>
+    public long[]? Expired { get; set; }
 }
 
 /// <summary>The roles and the recent load of one broker, as the console's overview shows them.</summary>

@@ -22,6 +22,9 @@ internal sealed record GroupOffset(TopicPartition Partition, CommittedOffset? Co
     /// <summary>Whether the group is stalled here; null if the broker does not tell it.</summary>
     public bool? IsStalled { get; init; }
 
+    /// <summary>The records that were deleted before the members read them; null if that is unknown.</summary>
+    public long? ExpiredRecords { get; init; }
+
     /// <summary>The moment of the last commit; null if the broker does not tell it.</summary>
     public long? CommitTimeMs { get; init; }
 
@@ -125,6 +128,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         }
 
         WriteWithoutCommit(output);
+        WriteExpired(output);
     }
 
     /// <summary>Writes the group for programs, as the properties of a JSON object.</summary>
@@ -152,6 +156,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         json.WriteNumberOrNull("lagMs", offsets.Max(static offset => offset.LagMs));
         json.WriteBoolean("delayed", Array.Exists(offsets, static one => one.LagMs > Domain.TimeLag.DelayedAboveMs));
         json.WriteNumberOrNull("recordsWithoutCommit", offsets.Sum(static offset => offset.RecordsWithoutCommit));
+        json.WriteNumberOrNull("expiredRecords", offsets.Sum(static offset => offset.ExpiredRecords));
         _trend?.WriteJson(json);
 
         // Scripts that save the offsets of an empty group rely on a commit in each element of `offsets`.
@@ -173,6 +178,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
             json.WriteString("memberId", offset.Member?.MemberId);
             json.WriteNumberOrNull("next", offset.Next ?? offset.Start);
             json.WriteBoolean("stalled", IsStalled(offset));
+            json.WriteNumberOrNull("expiredRecords", offset.ExpiredRecords);
         }
     }
 
@@ -194,6 +200,17 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         {
             output.Line("partitions without a committed offset, which do not count as lag:");
             output.Table(table);
+        }
+    }
+
+    // Scripts parse the tables, so the loss is a notice.
+    private void WriteExpired(CommandOutput output)
+    {
+        if (Array.FindAll(offsets, static one => one.ExpiredRecords > 0) is [_, ..] losing && !output.IsJson)
+        {
+            var places = Array.ConvertAll(losing, static one => $"{one.Partition.Topic}:{one.Partition.Partition}");
+            output.Notice($"group {Id}: {Text(losing.Sum(static one => one.ExpiredRecords))} records expired unread in "
+                + $"{Listed(places)}. Check its consumers, and raise the topic's retention to keep the rest");
         }
     }
 

@@ -82,12 +82,23 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, LagWatc
         }
 
         text.Gauge("tansu_group_lag_seconds", "Time that the oldest unread record has waited, by group and topic.");
-        foreach (var one in lags)
+        var expired = new long[lags.Length];
+        for (var index = 0; index < lags.Length; index++)
         {
             // A zero for an unknown lag would end an alert.
-            if (LagMsOf(one) is { } lagMs)
+            var one = lags[index];
+            if (LagMsOf(one, out expired[index]) is { } lagMs)
             {
                 text.Sample(lagMs / 1000, ("group", one.Group), ("topic", one.Topic.Name));
+            }
+        }
+
+        text.Gauge("tansu_group_expired_records", "Records that were deleted before a group's members read them.");
+        for (var index = 0; index < lags.Length; index++)
+        {
+            if (expired[index] > 0)
+            {
+                text.Sample(expired[index], ("group", lags[index].Group), ("topic", lags[index].Topic.Name));
             }
         }
 
@@ -118,20 +129,23 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, LagWatc
         }
     }
 
-    private long? LagMsOf(TopicLag one)
+    private long? LagMsOf(TopicLag one, out long expiredRecords)
     {
-        if (one.Lag == 0)
+        var group = one.Shard.Replica.Current.State.Groups.GetValueOrDefault(one.Group);
+        if (one.Lag == 0 && group is not { Members.IsEmpty: false, Kind.IsShare: false })
         {
+            expiredRecords = 0;
             return 0;
         }
 
-        var group = one.Shard.Replica.Current.State.Groups.GetValueOrDefault(one.Group);
         var positions = group is { Kind.IsShare: true }
             ? GroupProgress.PositionsIn(group, one.Topic)
             : one.Partitions.Zip(one.Offsets, (index, last) =>
                 new GroupPosition(one.Topic, index, last.Offset, last.CommitTimeMs));
-        return PartitionLag.LongestMs(
-            watch.Measure(one.Group, group, positions.Where(at => at.Offset >= 0 && one.Topic.Has(at.Partition))));
+        var measured = watch.Measure(
+            one.Group, group, positions.Where(at => at.Offset >= 0 && one.Topic.Has(at.Partition)));
+        expiredRecords = PartitionLag.TotalExpired(measured);
+        return one.Lag == 0 ? 0 : PartitionLag.LongestMs(measured);
     }
 
     private async Task ScanAsync(string[] runs)

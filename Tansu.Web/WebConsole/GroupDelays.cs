@@ -15,6 +15,9 @@ internal sealed record GroupDelay(string Group, long? LagMs, int StalledPartitio
     /// <summary>The group's rank in a list that cannot show all groups.</summary>
     public long Rank { get; init; }
 
+    /// <summary>The records that were deleted before the group's members read them.</summary>
+    public long ExpiredRecords { get; init; }
+
     public bool IsDelayed => LagMs > TimeLag.DelayedAboveMs;
 
     /// <summary>Writes the delay as properties of a JSON object.</summary>
@@ -23,6 +26,7 @@ internal sealed record GroupDelay(string Group, long? LagMs, int StalledPartitio
         json.WriteNumberOrNull("lagMs", LagMs);
         json.WriteBoolean("delayed", IsDelayed);
         json.WriteNumber("stalledPartitions", StalledPartitions);
+        json.WriteNumber("expiredRecords", ExpiredRecords);
     }
 }
 
@@ -80,9 +84,9 @@ internal sealed class GroupDelays(
         [
             .. cluster.Shards.SelectMany(static shard => shard.Replica.Current.State.Groups)
                 .Select(one => Measure(one.Key, one.Value, null, user))
-                .Where(static one => one.IsDelayed || one.StalledPartitions > 0)
+                .Where(static one => one.IsDelayed || one.StalledPartitions > 0 || one.ExpiredRecords > 0)
                 .Where(one => Allows(user, ResourceType.Group, one.Group))
-                .OrderByDescending(static one => one.StalledPartitions > 0)
+                .OrderByDescending(static one => one.StalledPartitions > 0 || one.ExpiredRecords > 0)
                 .ThenByDescending(static one => one.Rank)
                 .ThenByDescending(static one => one.LagMs),
         ];
@@ -112,6 +116,7 @@ internal sealed class GroupDelays(
         return new(groupId, PartitionLag.LongestMs(shown), stalled, !group.Members.IsEmpty)
         {
             Rank = GroupProgress.RankOf(group, positions),
+            ExpiredRecords = PartitionLag.TotalExpired(shown),
         };
     }
 

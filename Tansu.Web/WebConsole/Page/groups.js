@@ -30,10 +30,13 @@ const kindOf = group => [...new Set([group.type, group.protocolType])].filter(Bo
 
 // Stable says only that the members agree on their partitions, so it is green only while they keep up.
 const state = (group, isStalled) => element('span',
-    badge(group.state, group.state === 'Stable' && !isStalled && !group.delayed ? '.good' : ''),
-    isStalled ? [' ', badge('stalled', '.bad')] : group.delayed && [' ', badge('delayed', '.warning')]);
+    badge(group.state,
+        group.state === 'Stable' && !(isStalled || group.delayed || group.expiredRecords) ? '.good' : ''),
+    isStalled ? [' ', badge('stalled', '.bad')] : group.delayed && [' ', badge('delayed', '.warning')],
+    group.expiredRecords > 0 && [' ', badge('expired unread', '.bad')]);
 
-const stateText = row => `${row.stalledPartitions > 0 ? 'stalled ' : row.delayed ? 'delayed ' : ''}${row.state}`;
+const stateText = row => (row.expiredRecords > 0 ? 'expired unread ' : '')
+    + `${row.stalledPartitions > 0 ? 'stalled ' : row.delayed ? 'delayed ' : ''}${row.state}`;
 
 const lagLoader = topic => async () => (await getPages('lags', { topic }, 8192)).flatMap(page => page.groups);
 
@@ -143,6 +146,13 @@ function stallBanners(rows, skipButton) {
     return [...banners, rows.length > MAX_STALLED && note(`In all, ${number(rows.length)} partitions are stalled.`)];
 }
 
+function expiryBanner({ expiredRecords, offsets }) {
+    const topics = [...new Set(offsets.filter(row => row.expiredRecords > 0).map(row => row.topic))];
+    return expiredRecords > 0 && element('p.banner.bad',
+        `${counted(expiredRecords, 'record')} of ${topics.join(', ')} expired unread. `,
+        'Check its consumers, and raise the retention to keep the rest.');
+}
+
 // Says how far a group is behind, and how its lag has changed in the last minute on this page.
 function lagSummary({ totalLag, lagMs, offsets }, lags, isStalled) {
     if (!totalLag) return false;
@@ -190,6 +200,7 @@ export function group({ name, live }) {
                 'members without their assignments. For the rest, run tansu group describe.'),
             described.delayed && described.members.length === 0 && element('p.banner.warning',
                 'Records are waiting, but the group has no members. Check that its consumers run.'),
+            expiryBanner(described),
             ...stallBanners(stalled, skipButton),
             lagSummary(described, lags, stalled.length > 0),
             chart('Lag', lags.times, { records: lags.values('total') }, number),

@@ -54,7 +54,8 @@ const problemList = ({ problems }) => problems.length > 0 && card('Problems', ta
     'Reported by': one => one.brokers.join(', ') || '–',
 }));
 
-function lateness({ stalledPartitions, hasMembers }) {
+function lateness({ stalledPartitions, expiredRecords, hasMembers }) {
+    if (expiredRecords > 0) return badge(`${counted(expiredRecords, 'record')} expired unread`, '.bad');
     if (stalledPartitions > 0) return badge(`stalled in ${counted(stalledPartitions, 'partition')}`, '.bad');
     return badge(hasMembers ? 'delayed' : 'delayed, no members', '.warning');
 }

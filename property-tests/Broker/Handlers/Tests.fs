@@ -61,6 +61,7 @@ let tests =
         GroupTimes.tests
         TimeLags.tests
         AbandonedGroups.tests
+        ExpiredRecords.tests
         GroupMarks.tests
         StreamsGroups.tests
         ConsumerGroups.tests

@@ -41,6 +41,7 @@ tests:
       - { series: 'tansu_group_lag{group="g",topic="t"}', values: 0+5000x70 }
       # A restart leaves a gap.
       - { series: 'tansu_group_lag_seconds{group="g",topic="t"}', values: 0+60x66 stale _ 4140+60x1 }
+      - { series: 'tansu_group_expired_records{group="g",topic="t"}', values: _x60 100+100x8 stale }
       - { series: 'up{job="tansu-prod-metrics"}', values: 0+0x70 }
       - { series: 'up{job="pods",instance="broker"}', values: 1+0x10 0+0x60 }
       - { series: 'up{job="pods",instance="another program"}', values: 0+0x70 }
@@ -62,6 +63,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="TansuDown"}', value: 3 }
           - { labels: '{alertname="TansuGroupDelayed"}', value: 1 }
+          - { labels: '{alertname="TansuGroupLosesRecords"}', value: 1 }
           - { labels: '{alertname="TansuProblem"}', value: 2 }
           - { labels: '{alertname="TansuStoreFails"}', value: 1 }
           - { labels: '{alertname="TansuStoreThrottled"}', value: 1 }

@@ -1,0 +1,154 @@
+/// The records that are deleted before a group with members has read them.
+module Tansu.PropertyTests.Handlers.ExpiredRecords
+
+open System
+open System.Text.RegularExpressions
+open Expecto
+open Tansu.Codec.Messages
+open Tansu.Codec.Records
+open Tansu.Web.Http
+open Tansu.PropertyTests
+open Tansu.PropertyTests.Handlers.Desk
+open Tansu.PropertyTests.Handlers.GroupRig
+open Tansu.PropertyTests.Handlers.GroupRequests
+open Tansu.PropertyTests.Handlers.TransactionRig
+
+/// A broker with the topic `t` of one partition, and a consumer of the group `g`.
+type private Scene(rig: Rig, node: Node) =
+    let consumer =
+        Consumer("g", change = fun request -> request.SessionTimeoutMs <- 1_800_000)
+
+    member _.Node = node
+
+    member _.Join() =
+        consumer.Id <- ""
+        gather rig [ consumer, node ]
+
+    member _.Leave() = consumer.Leave node
+
+    member _.Commit(offset: int64) =
+        task {
+            let! _ = consumer.TryCommit(node, "t", 0, offset)
+            ()
+        }
+
+    member _.Write(count: int) =
+        task {
+            let batch =
+                batchAt CompressionCodec.None (rig.Time.GetUtcNow().ToUnixTimeMilliseconds()) count 10
+
+            let! _ = node.Do(fun desk -> desk.Produce("t", [ 0, batch ]))
+            ()
+        }
+
+    member _.DeleteBefore(offset: int64) =
+        task {
+            let partition =
+                DeleteRecordsRequest.DeleteRecordsPartition(PartitionIndex = 0, Offset = offset)
+
+            let topic =
+                DeleteRecordsRequest.DeleteRecordsTopic(Name = "t", Partitions = [| partition |])
+
+            let request = DeleteRecordsRequest(Topics = [| topic |])
+            let! response = node.Do(fun desk -> desk.Ask<_, DeleteRecordsResponse>(request, 2))
+            Expect.equal response.Topics[0].Partitions[0].LowWatermark offset "deleted"
+        }
+
+    /// Lets seconds pass, and then checks the metric.
+    member _.After(count: int, expected: int, what: string) =
+        task {
+            let broker, text = node.Desk.Broker, PrometheusText()
+
+            for _ in 1..count do
+                do! rig.Sleep(seconds 1.0)
+                do! node.Do(fun _ -> task { broker.Lags.Tick() })
+
+            let metrics =
+                LagMetrics(broker.Cluster, broker.Topics, broker.Lags, broker.TimeProvider)
+
+            do! node.Do(fun _ -> task { metrics.Write text })
+
+            let found =
+                Regex.Match(string text, "\ntansu_group_expired_records{group=\"g\",topic=\"t\"} (\\d+)")
+
+            Expect.equal (if found.Success then int found.Groups[1].Value else 0) expected what
+        }
+
+let private sceneTest name (body: Scene -> Threading.Tasks.Task<unit>) =
+    rigTest name (fun rig ->
+        task {
+            let! node = rig.Start(skew = TimeSpan.Zero)
+            let! _ = create node "t" 1
+            do! body (Scene(rig, node))
+        })
+
+let private stuck (scene: Scene) =
+    task {
+        do! scene.Write 10
+        do! scene.Join()
+        do! scene.Commit 3L
+        do! scene.After(100, 0, "all records are left")
+        do! scene.DeleteBefore 7L
+        do! scene.Commit 3L
+        do! scene.After(1, 4, "some are left")
+        do! scene.DeleteBefore 10L
+        do! scene.After(10, 7, "none is left")
+        do! scene.Leave()
+        do! scene.After(1, 0, "no members")
+    }
+
+let private committingRarely (scene: Scene) =
+    task {
+        do! scene.Join()
+        do! scene.Commit 0L
+        do! scene.After(100, 0, "idle")
+
+        for round in 1L .. 3L do
+            do! scene.Write 100
+            do! scene.DeleteBefore(100L * round)
+            do! scene.After(60, 0, "read, but not yet committed")
+            do! scene.Commit(100L * round)
+    }
+
+let private starting (scene: Scene) =
+    task {
+        do! scene.Write 100
+        do! scene.Join()
+        do! scene.DeleteBefore 10L
+        do! scene.After(100, 0, "without a commit")
+        do! scene.Commit 20L
+        do! scene.Leave()
+        do! scene.DeleteBefore 100L
+        do! scene.After(400, 0, "stopped")
+        do! scene.Join()
+        do! scene.After(100, 0, "on an outdated offset")
+        do! scene.Write 10
+        do! scene.DeleteBefore 105L
+        do! scene.After(1, 85, "stuck since its start")
+    }
+
+let private beforeMarker (scene: Scene) =
+    task {
+        let producer = Transactor("a", false)
+        let! started = scene.Node.Do(fun desk -> initialize desk "a" 60_000)
+        producer.Id <- started.ProducerId
+        producer.Epoch <- started.ProducerEpoch
+        let! _ = scene.Node.Do(fun desk -> producer.Produce(desk, "t", [ 0, "x" ]))
+        let! _ = scene.Node.Do(fun desk -> producer.End(desk, true))
+        do! scene.Join()
+        do! scene.Commit 1L
+        do! scene.DeleteBefore 2L
+        do! scene.After(100, 0, "only the marker has expired")
+        do! scene.Write 10
+        do! scene.After(30, 0, "new records have just arrived")
+        do! scene.DeleteBefore 6L
+        do! scene.After(100, 5, "stuck")
+    }
+
+let tests =
+    testList "records that expire unread" [
+        sceneTest "are counted for a stuck consumer" stuck
+        sceneTest "are not blamed on a consumer that commits once a minute" committingRarely
+        sceneTest "are not blamed on a new consumer" starting
+        sceneTest "are not assumed for a transaction marker" beforeMarker
+    ]
