@@ -26,12 +26,18 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
 
     private async Task GetAsync(Owner owner, string[] names, bool defaults, bool explain, CancellationToken cancellationToken)
     {
-        Config[] all = [.. (await DescribeAsync(owner, cancellationToken)).UnionBy(Unlisted, static one => one.Name)];
+        var listed = await DescribeAsync(owner, cancellationToken);
+        var hasOwnDefaults = owner.Resource == ConfigResourceType.Group
+            && (defaults || names.Length > 0)
+            && (await _admin.AnyFeaturesAsync(cancellationToken)).FormatLevel > 0;
+        var unlisted = hasOwnDefaults ? OwnGroupDefaults() : Unlisted;
+        Config[] all = [.. listed.UnionBy(unlisted, static one => one.Name)];
         foreach (var name in names)
         {
             if (!Array.Exists(all, config => config.Name == name))
             {
-                output.Fail($"{owner}: unknown configuration {name}");
+                output.Fail(
+                    $"{owner}: unknown configuration {name}", Spelling.Hint(name, all.Select(static one => one.Name)));
             }
         }
 
@@ -80,6 +86,10 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
             });
         });
     }
+
+    private static IEnumerable<Config> OwnGroupDefaults() => Domain.GroupConfig.definitions
+        .Where(static one => one.Name.StartsWith("tansu.", StringComparison.Ordinal))
+        .Select(ConfigWords.DefaultOf);
 
     private void Explain(Config[] configs)
     {

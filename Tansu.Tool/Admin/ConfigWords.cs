@@ -12,6 +12,17 @@ internal static class ConfigWords
     private const sbyte DynamicDefaultSource = 3;
     private const sbyte StaticBrokerSource = 4;
 
+    /// <summary>Describes a default that a Tansu broker omits, since Kafka's tools do not know the name.</summary>
+    public static DescribeConfigsResponse.DescribeConfigsResourceResult DefaultOf(Domain.ConfigDefinition definition) =>
+        new()
+        {
+            Name = definition.Name,
+            Value = definition.Default,
+            ConfigSource = DefaultSource,
+            ConfigType = (sbyte)definition.Type,
+            Documentation = definition.Documentation,
+        };
+
     /// <summary>The source of a value.</summary>
     public static string Source(sbyte source) => source switch
     {

@@ -23,7 +23,7 @@ internal sealed class UserCommands(KafkaClient client, CommandOutput output)
             case UserTask.CreateUser create:
                 if (ReadPassword(create.passwordFile) is { } password)
                 {
-                    Report.Write(output, "user", await _admin.CreateUserAsync(create.name, password, cancellationToken), "created");
+                    await CreateAsync(create.name, password, cancellationToken);
                 }
 
                 break;
@@ -59,6 +59,26 @@ internal sealed class UserCommands(KafkaClient client, CommandOutput output)
                 json.WriteNumber("iterations", info.Iterations);
             });
         }));
+    }
+
+    private async Task CreateAsync(string name, string password, CancellationToken cancellationToken)
+    {
+        var existed = false;
+        try
+        {
+            existed = await _admin.DescribeUsersAsync([name], cancellationToken) is [{ CredentialInfos.Length: > 0 }];
+        }
+        catch (KafkaClientException failure) when (failure.Error is not null)
+        {
+            // The change reports its own rejection.
+        }
+
+        var outcomes = await _admin.CreateUserAsync(name, password, cancellationToken);
+        var replaced = existed && outcomes[0].Error is null;
+
+        // Scripts rely on the result `created` in JSON.
+        var done = replaced && !output.IsJson ? "password replaced" : "created";
+        Report.Write(output, "user", outcomes, done, writeMore: json => json.WriteBoolean("replaced", replaced));
     }
 
     /// <summary>

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using Tansu.Client;
 
 namespace Tansu.Tool.Terminal;
@@ -12,13 +13,15 @@ internal static class Report
     /// <param name="done">The word for success, such as `created`.</param>
     /// <param name="already">The word for a key that needed no change.</param>
     /// <param name="isDone">Whether an error means that no change was needed.</param>
+    /// <param name="writeMore">Adds properties to the JSON of each key.</param>
     public static void Write(
         CommandOutput output,
         string kind,
         Outcome<string>[] outcomes,
         string done,
         string already = "",
-        Func<KafkaError, bool>? isDone = null)
+        Func<KafkaError, bool>? isDone = null,
+        Action<Utf8JsonWriter>? writeMore = null)
     {
         var rows = new List<Row>();
         foreach (var (name, error) in outcomes)
@@ -45,6 +48,7 @@ internal static class Report
             json.WriteString("name", row.Name);
             json.WriteString("result", row.Result);
             json.WriteError(row.Error);
+            writeMore?.Invoke(json);
         }));
     }
 

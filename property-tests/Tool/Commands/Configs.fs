@@ -10,6 +10,21 @@ let private names (document: JsonElement) = [
     for config in (at "configs" document).EnumerateArray() -> text "name" config
 ]
 
+let private groups =
+    testCaseTask "of a group: Tansu's own are listed with their defaults" (fun () ->
+        task {
+            use scratch = new Scratch()
+            use broker = start scratch
+            let name, get = "tansu.share.retry.backoff.ms", [ "config"; "get"; "--group"; "g" ]
+            let! output = succeed broker.Bootstrap (get @ [ "--all" ])
+            Expect.contains (cells output) [ name; "0"; "DEFAULT_CONFIG" ] "the default"
+            let! _ = succeed broker.Bootstrap [ "config"; "set"; "--group"; "g"; $"{name}=1s" ]
+            let! output = succeed broker.Bootstrap (get @ [ name ])
+            Expect.equal (List.tail (cells output)) [ [ name; "1000"; "GROUP_CONFIG" ] ] "the group's own"
+            let! error = fail broker.Bootstrap (get @ [ "share.retry.backoff.ms" ])
+            Expect.stringContains error $"Did you mean '{name}'?" "without the prefix"
+        })
+
 let private topics =
     testCaseTask "of a topic: set, get, explain, delete" (fun () ->
         task {
@@ -85,4 +100,4 @@ let private brokers =
             Expect.stringContains said "there is no broker 99" "which"
         })
 
-let tests = testList "config" [ topics; brokers ]
+let tests = testList "config" [ topics; groups; brokers ]

@@ -45,6 +45,14 @@ let private managing =
             File.WriteAllText(password, "hidden-2\n")
             let! output = succeed [ "user"; "create"; "anna"; "--password-file"; password ]
             Expect.equal output "anna: created\n" "created"
+            let! output = succeed [ "user"; "create"; "anna"; "--password-file"; password ]
+            Expect.equal output "anna: password replaced\n" "replaced"
+
+            let! document =
+                succeedJson broker.Bootstrap [ "user"; "create"; "anna"; "--password-file"; password ]
+
+            Expect.equal (text "users.0.result" document) "created" "the result that scripts know"
+            Expect.isTrue ((at "users.0.replaced" document).GetBoolean()) "replaced, in JSON"
 
             let listed names = [
                 yield [ "USER"; "MECHANISM"; "ITERATIONS" ]
