@@ -101,6 +101,7 @@ module internal ClientCommands =
         command "topic alter" "Add partitions to topics, or change their configurations." [
             flag "" "name" "The topic to alter; may be repeated."
             flag "--partitions" "count" "The new total number of partitions. It can only grow."
+            flag "--add-partitions" "count" "The number of partitions to add to each topic, instead of a new total."
             flag "--config" "name=value" "A configuration to set, such as retention.ms=7d; may be repeated."
             flag "--delete-config" "name" "A configuration to reset to its default; may be repeated."
         ]
@@ -353,6 +354,7 @@ module internal ClientCommands =
                     common
                     |> List.filter (fun flag -> flag.Flag = BootstrapServer || flag.Flag = CommandConfig)
                 RecordCommands.registry "none"
+                flag "--use" "" "Also make it the default profile, as `tansu profile use` does."
             ]
             command "profile list" "List the profiles with their clusters and users." []
             command "profile use" "Set the default profile for commands that specify no cluster." [

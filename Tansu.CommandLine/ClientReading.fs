@@ -237,12 +237,18 @@ module internal ClientReading =
     let private alterTopics typed =
         let topics = named "topic" typed
         let changes = sets typed @ (all "--delete-config" typed |> List.map deletion)
-        let partitions = number "--partitions" 1 Int32.MaxValue -1 typed
+        let adds = has "--add-partitions" typed
+
+        let partitions =
+            number (if adds then "--add-partitions" else "--partitions") 1 Int32.MaxValue -1 typed
+
+        if adds && has "--partitions" typed then
+            refuse "--partitions and --add-partitions are mutually exclusive"
 
         if partitions < 0 && List.isEmpty changes then
             refuse "nothing to alter: specify --partitions, --config or --delete-config"
 
-        AlterTopics(topics, partitions, Array.ofList changes)
+        AlterTopics(topics, partitions, adds, Array.ofList changes)
 
     // Examples: orders:0,2 or orders. Topic names have no colon.
     let private scope (name: string) (text: string) : TopicScope =

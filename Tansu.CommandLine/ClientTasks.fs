@@ -109,8 +109,8 @@ type TopicTask =
     | ListTopics of patterns: string array
     /// Describe topics; all of them if no name is given.
     | DescribeTopics of topics: string array
-    /// Change topics. -1 partitions leave their number as it is.
-    | AlterTopics of topics: string array * partitions: int * configs: ConfigChange array
+    /// Change topics. -1 partitions leave their number as it is. With `adds`, they are not the total, but additional.
+    | AlterTopics of topics: string array * partitions: int * adds: bool * configs: ConfigChange array
     | DeleteTopics of topics: string array * ifExists: bool
     /// Delete the records before a position. Only prints the plan unless `execute` is set.
     | DeleteRecordsBefore of topics: TopicScope array * target: ResetTarget * execute: bool
@@ -227,7 +227,7 @@ type QuotaTask =
 /// The tasks of `tansu profile`. Never print one, since it may have secrets.
 [<ReferenceEquality>]
 type ProfileTask =
-    | CreateProfile of name: string * variables: (string * string) array
+    | CreateProfile of name: string * variables: (string * string) array * uses: bool
     | ListProfiles
     | UseProfile of name: string
     | DeleteProfile of name: string

@@ -116,10 +116,7 @@ module internal ArgumentParsing =
         | None, None, Ok _ -> Client(command.Name, needed)
 
     let private client (command: ClientCommand) (arguments: string array) =
-        let words =
-            Array.collect BrokerArguments.split arguments
-            |> List.ofArray
-            |> Habits.spelledOut command.Flags
+        let words = Array.collect BrokerArguments.split arguments |> List.ofArray
 
         match takeListed command [] [] words with
         | Error line -> WrongArguments line
@@ -236,11 +233,8 @@ type CommandLine private () =
     static let rec unaliased (arguments: string list) =
         match arguments with
         | "help" :: (first :: _ as rest) when not (first.StartsWith '-') -> unaliased (rest @ [ "--help" ])
-        | "topic" :: ("produce" | "consume" as verb) :: rest -> "cat" :: verb :: rest
-        | group :: "ls" :: rest when (ClientCommands.tryFind $"{group} list").IsSome -> group :: "list" :: rest
-        | "cluster" :: "info" :: rest -> "cluster" :: rest
         | [ "backup" ] -> [ "backup"; "--help" ]
-        | _ -> arguments
+        | _ -> Aliases.rewritten arguments
 
     // Without a command, or with flags only, the command is `broker`.
     static let parseWords (version: string) (arguments: string array) : Choice<ParsedArguments, Command> =

@@ -44,14 +44,14 @@ module internal Completion =
         let before = typed[1 .. typed.Length - 2]
 
         let command =
-            match snd (Habits.leadingFlags before) with
+            match Aliases.withCommand (snd (Habits.leadingFlags before)) with
             | group :: name :: _ when (ClientCommands.tryFind $"{group} {name}").IsSome -> $"{group} {name}"
             | first :: _ when first.StartsWith '-' -> "broker"
             | first :: _ -> first
             | [] -> ""
 
         let flags = Help.flagsOf (if command = "" then "broker" else command)
-        let before = Habits.spelledOut flags before
+        let before = Aliases.spelledOut flags before
         let previous = List.tryLast before |> Option.defaultValue ""
 
         let words (choices: string list) =

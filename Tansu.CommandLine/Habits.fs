@@ -2,11 +2,14 @@ namespace Tansu.CommandLine
 
 open System
 
-/// Turns arguments as kcat, rpk and Kafka's tools take them into those of `tansu`.
+/// Accepts arguments in unusual places, and gives hints for words that are no aliases (`AliasTable.fs`).
 module internal Habits =
     let private isForAllCommands (flag: string) =
         match flag with
         | "-b"
+        | "--brokers"
+        | "-X"
+        | "-F"
         | ClientCommands.BootstrapServer
         | ClientCommands.CommandConfig
         | ClientCommands.Profile
@@ -24,52 +27,6 @@ module internal Habits =
         | "--json" :: _ -> taking 1
         | flag :: _ when flag.Contains '=' && isForAllCommands (flag.Substring(0, flag.IndexOf '=')) -> taking 1
         | _ -> [], arguments
-
-    let private meaningsOf (alias: string) =
-        match alias with
-        | "-b" -> [ ClientCommands.BootstrapServer ]
-        | "-t" -> [ "--topic" ]
-        | "-g" -> [ "--group" ]
-        | "-n" -> [ "--count"; "--records" ]
-        | "-o" -> [ "--from" ]
-        | "-p" -> [ "--partition"; "--partitions" ]
-        | "-r"
-        | "--replicas" -> [ "--replication-factor" ]
-        | "-c"
-        | "--topic-config" -> [ "--config" ]
-        | "-k" -> [ "--key" ]
-        | "-K" -> [ "--key-separator" ]
-        | "-H" -> [ "--header" ]
-        | "-J" -> [ "--json" ]
-        | "-z"
-        | "--codec" -> [ "--compression" ]
-        | "--replica-assignment" -> [ "--assignment" ]
-        | "--num" -> [ "--count" ]
-        | "--as-of" -> [ "--at" ]
-        | _ -> []
-
-    /// Spells out the aliases, whose meaning depends on the command. The value of a flag stays as it is.
-    let rec spelledOut (flags: ClientFlag list) (arguments: string list) : string list =
-        let find name =
-            flags |> List.tryFind (fun flag -> flag.Flag = name && name <> "")
-
-        // As in kcat's `-K:` and `-o-5`. With a letter, the word may be a long flag that lacks a dash.
-        let hasValueAttached (word: string) =
-            word.Length > 2
-            && "Knop".Contains word[1]
-            && not (Char.IsLetter word[2])
-            && (List.tryPick find (meaningsOf (word.Substring(0, 2)))).IsSome
-
-        match arguments with
-        | [] -> []
-        | first :: rest when hasValueAttached first ->
-            spelledOut flags (first.Substring(0, 2) :: first.Substring 2 :: rest)
-        | first :: rest ->
-            match List.tryPick find (first :: meaningsOf first), rest with
-            | Some flag, value :: rest when flag.Value <> "" -> flag.Flag :: value :: spelledOut flags rest
-            | Some flag, _ -> flag.Flag :: spelledOut flags rest
-            | None, _ when first = "--yes" || first = "-y" -> "--execute" :: spelledOut flags rest
-            | None, _ -> first :: spelledOut flags rest
 
     /// Lets `--topic` name the topics of `tansu topic`, and `--group` the groups of `tansu group`.
     let asArgument (command: ClientCommand) (flag: string, value: string) =
@@ -133,15 +90,9 @@ module internal Habits =
         | "--data-dir" -> [ BrokerFlags.StorageEngine.Name ]
         | "--port"
         | "--listeners" -> [ BrokerFlags.ListenerUrl.Name ]
-        | "--brokers"
-        | "--broker-list" -> [ ClientCommands.BootstrapServer ]
         | "--force"
         | "--confirm"
         | "--apply" -> [ "--execute" ]
-        | "alter-config"
-        | "add-partitions" -> [ "alter" ]
-        | "trim-prefix" -> [ "delete-records" ]
-        | "seek"
         | "copy-offsets" -> [ "reset-offsets" ]
         | "--from-group"
         | "--copy-from" -> [ "--to-group" ]
@@ -151,9 +102,10 @@ module internal Habits =
         | "--filter" -> [ "--search" ]
         | "redrive"
         | "replay" -> [ "resend"; "cat resend"; "reset-offsets" ]
-        | "-f" -> [ "--format" ]
+        | "offsets" -> [ "describe" ]
+        | "benchmark" -> [ "perf" ]
+        | "registry" -> [ "schema" ]
         | "-c"
-        | "--max-messages"
         | "--limit" -> [ "--count" ]
         | "--time"
         | "--timestamp" -> [ "--at" ]
@@ -162,10 +114,37 @@ module internal Habits =
     /// Explains how to do what a flag or subcommand of another tool does, where no single name says it.
     let advice (command: string) (typed: string) =
         match command, typed with
-        | "cat consume", "-e" -> Some " Without --follow, the command exits at the end."
-        | "cat consume", "-f" -> Some " Did you mean '--format'? To wait for new records, use --follow."
-        | "cat consume", "-Z" -> Some " To print null keys and values as NULL, use --null-value NULL."
-        | "cat produce", ("-Z" | "--tombstone") -> Some " To send empty values as tombstones, use --null-value ''."
+        | "cat consume", "-f" ->
+            Some " Did you mean '--format'? Its help lists the placeholders. To wait for new records, use --follow."
+        | ("cat consume" | "topic describe" | "group describe"), ("-r" | "--regex") ->
+            Some " Specify each name. `tansu topic list` accepts patterns."
+        | ("topic list" | "topic delete" | "group delete"), ("-r" | "--regex") ->
+            Some " Use exact names, or patterns with * and ?, such as 'test-*'."
+        | ("cat consume" | "cat produce"), "--property" ->
+            Some " For keys, use --key-separator. `tansu kafka-tool` runs Kafka's console tools with their own flags."
+        | "cat produce", ("--schema-id" | "--schema-key-id") ->
+            Some " To serialize with a subject's latest schema, use --value-subject or --key-subject."
+        | "cat produce", "-l" -> Some " Use < FILE for the lines of a file."
+        | "topic describe", ("-c" | "--print-configs") -> Some " Use `tansu config get --topic NAME --all`."
+        | "topic alter", ("-n" | "--num") -> Some " Use --partitions for the new total, or --add-partitions."
+        | "topic delete-records", ("-o" | "--offset") -> Some " Use --before with an offset or a time."
+        | "topic delete-records", ("-p" | "--partition" | "--partitions") -> Some " Name partitions as in orders:0,2."
+        | "group reset-offsets", "--to" ->
+            Some " It accepts start, end, a time, or a duration such as -15m. For an offset, use --to-offset."
+        | "user create", ("-p" | "--password" | "--new-password" | "--mechanism") ->
+            Some
+                " Other local users can see arguments, so enter the password when asked, or use --password-file. It \
+                 applies to both SCRAM mechanisms."
+        | "user", "update" -> Some " `tansu user create NAME` also changes a password."
+        | ("acl create" | "acl list" | "acl delete"), ("--allow-principal" | "--deny-principal") ->
+            Some " Give each user without a flag. To create a deny ACL, add --deny."
+        | "acl", "--remove" -> Some " `tansu acl delete --dry-run` shows the ACLs that its arguments match."
+        | "", "security" -> Some " Use `tansu acl` or `tansu user`."
+        | "", _ when typed.StartsWith("kafka-", StringComparison.Ordinal) ->
+            Some " `tansu kafka-tool NAME` runs Kafka's tools with their own flags."
+        | "broker", ("-b" | "-t" | "-G") ->
+            Some " Add a command, or kcat's -C, -P or -L. To consume in a group, use `tansu cat consume --group`."
+        | _, "-X" -> Some " Put client properties in a file for --command-config, or use the BOOTSTRAP_ variables."
         | "cat produce", ("-f" | "--file") ->
             Some
                 " Use --key-separator for lines with keys, --json for JSON lines, --whole-file FILE for a file as one \
@@ -177,14 +156,46 @@ module internal Habits =
                  resend SOURCE --to TARGET` for an existing one, or `tansu mirror` for another cluster."
         | _ -> None
 
+    let private isDestructive (name: string) =
+        [
+            "delete"
+            "reset"
+            "erase"
+            "abort"
+            "promote"
+            "--to-"
+            "--all"
+            "--permanent"
+            "--accept-loss"
+        ]
+        |> List.exists (fun part -> name.Contains(part, StringComparison.Ordinal))
+
+    // A likeness must not lead from `undelete` to `delete`, or from `--to` to one of several targets.
+    let private withoutRisks (typed: string) (names: string list) =
+        let completed =
+            names
+            |> List.filter (fun name ->
+                name.StartsWith(typed, StringComparison.Ordinal)
+                || name.EndsWith(" " + typed, StringComparison.Ordinal)
+                || (typed.StartsWith '-'
+                    && name.EndsWith(typed.Substring 1, StringComparison.Ordinal)))
+
+        let isTypo (name: string) =
+            abs (name.Length - typed.Length) <= 2
+            && Spelling.mistakes typed name <= (if typed.StartsWith name[0] then 2 else 1)
+
+        names
+        |> List.filter (fun name -> not (isDestructive name) || completed = [ name ] || isTypo name)
+
     /// Suggests one of the commands or flags for an unknown one, by its meaning or else by its spelling.
     let hint (typed: string) (names: string list) =
         let hasWord (name: string) =
             Array.contains (typed.TrimStart '-') (name.Split('-', StringSplitOptions.RemoveEmptyEntries))
 
         let meant = synonymsOf typed |> List.tryFind (fun name -> List.contains name names)
+        let alike = withoutRisks typed names
 
-        match meant, Spelling.hint typed names, List.tryFind hasWord names with
+        match meant, Spelling.hint typed alike, List.tryFind hasWord alike with
         | Some name, _, _
         | None, "", Some name -> $" Did you mean '{name}'?"
         | None, bySpelling, _ -> bySpelling

@@ -45,7 +45,8 @@ module internal Help =
 
     /// Suggests a command or a group for a word that is neither.
     let commandHint (typed: string) =
-        Habits.hint typed (firstWords () @ List.map fst commands)
+        Habits.advice "" typed
+        |> Option.defaultValue (Habits.hint typed (firstWords () @ List.map fst commands))
 
     /// The flags and arguments of any command; none for an unknown one.
     let flagsOf (command: string) : ClientFlag list =

@@ -123,7 +123,7 @@ module internal ProfileReading =
     let task (variable: string -> string option) (command: string) (typed: TypedFlags) : ClientTask =
         let asked =
             match command with
-            | "profile create" -> CreateProfile(theOnly "profile" typed, connection variable typed)
+            | "profile create" -> CreateProfile(theOnly "profile" typed, connection variable typed, has "--use" typed)
             | "profile use" -> UseProfile(theOnly "profile" typed)
             | "profile delete" -> DeleteProfile(theOnly "profile" typed)
             | _ -> ListProfiles

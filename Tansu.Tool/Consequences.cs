@@ -176,7 +176,7 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
         await foreach (var (topic, ofConfigs) in reads)
         {
             var count = counts[topic];
-            if (count < alter.partitions)
+            if (alter.adds || count < alter.partitions)
             {
                 losses.Add(
                     $"Topic {topic} has {count} partitions. Partitions cannot be removed, and keys will map to "
@@ -186,9 +186,10 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
             losses.AddRange(await ofConfigs);
         }
 
+        var more = alter.adds ? " more" : "";
         string[] changes =
         [
-            .. alter.partitions > 0 ? [$"{alter.partitions} partitions"] : Array.Empty<string>(),
+            .. alter.partitions > 0 ? [$"{alter.partitions}{more} partitions"] : Array.Empty<string>(),
             .. alter.configs.Length > 0 ? [Described(alter.configs)] : Array.Empty<string>(),
         ];
         return new($"give {Named("topic", alter.topics)} {string.Join(" and ", changes)}", [.. losses.Distinct()]);

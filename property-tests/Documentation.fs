@@ -200,6 +200,7 @@ let private topicSettings () =
 let tests =
     testList "documentation" [
         Shipping.ConnectionExamples.tests
+        Shipping.AliasPage.tests
         testCase "docs/reference/topic-settings.md lists the broker's topic settings and defaults" topicSettings
 
         testCase "docs/reference/command-line.md explains every flag of every command for a cluster, and no other"

@@ -40,7 +40,7 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
     {
         TopicTask.CreateTopics create => CreateAsync(create.topics, create.settings, cancellationToken),
         TopicTask.DescribeTopics describe => DescribeAsync(describe.topics, cancellationToken),
-        TopicTask.AlterTopics alter => AlterAsync(alter.topics, alter.partitions, alter.configs, cancellationToken),
+        TopicTask.AlterTopics alter => AlterAsync(alter, cancellationToken),
         TopicTask.DeleteTopics delete => DeleteAsync(delete.topics, delete.ifExists, cancellationToken),
         TopicTask.DeleteRecordsBefore delete => new RecordDeletion(client, output).RunAsync(delete, cancellationToken),
         TopicTask.ListTopics list => ListAsync(list.patterns, unused: null, cancellationToken),
@@ -75,11 +75,27 @@ internal sealed class TopicCommands(KafkaClient client, CommandOutput output)
             ifExists && error.Code == ErrorCode.UnknownTopicOrPartition);
     }
 
-    private async Task AlterAsync(string[] names, int partitions, ConfigChange[] configs, CancellationToken cancellationToken)
+    private async Task AlterAsync(TopicTask.AlterTopics alter, CancellationToken cancellationToken)
     {
-        var outcomes = partitions > 0
-            ? await _admin.CreatePartitionsAsync(names, partitions, cancellationToken)
-            : Array.ConvertAll(names, name => new Outcome<string>(name, null));
+        var (names, configs) = (alter.topics, alter.configs);
+        var outcomes = Array.ConvertAll(names, name => new Outcome<string>(name, null));
+        if (alter.adds)
+        {
+            for (var i = 0; i < names.Length; i++)
+            {
+                // The broker reports a missing topic, and a total beyond its limit.
+                string[] one = [names[i]];
+                var metadata = await client.RetryAsync(token => client.MetadataAsync(one, token), cancellationToken);
+                var present = metadata.Topics.GetValueOrDefault(names[i])?.Partitions.Length ?? 0;
+                var total = int.CreateSaturating((long)present + alter.partitions);
+                outcomes[i] = (await _admin.CreatePartitionsAsync(one, total, cancellationToken))[0];
+            }
+        }
+        else if (alter.partitions > 0)
+        {
+            outcomes = await _admin.CreatePartitionsAsync(names, alter.partitions, cancellationToken);
+        }
+
         if (configs.Length > 0)
         {
             string[] left = [.. outcomes.Where(static one => one.Error is null).Select(static one => one.Key)];

@@ -24,6 +24,12 @@ internal sealed class ProfileCommands(Profiles profiles, CommandOutput output)
                     Done(create.name, "created");
                     output.Line("It contains "
                         + $"{string.Join(", ", create.variables.Select(static variable => variable.Item1))}.");
+                    if (create.uses)
+                    {
+                        profiles.Use(create.name);
+                        output.Line("It is now the default profile.");
+                    }
+
                     break;
                 case ProfileTask.UseProfile use:
                     profiles.Use(use.name);

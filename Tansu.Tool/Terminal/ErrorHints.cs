@@ -14,6 +14,11 @@ internal static class ErrorHints
             return "";
         }
 
+        if (typed.StartsWith("redpanda.iceberg.", StringComparison.Ordinal))
+        {
+            return " To write the topic to a table, set tansu.lake; `tansu lake preview` shows its columns.";
+        }
+
         var names = Array.ConvertAll(Domain.TopicConfig.definitions, static one => one.Name);
         var withUnit = Array.FindAll(names, name => name == $"{typed}.ms" || name == $"{typed}.bytes");
         return withUnit.Length == 0

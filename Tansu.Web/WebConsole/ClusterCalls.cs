@@ -165,7 +165,7 @@ internal sealed class ClusterCalls(
                 TopicTask.NewCreateTopics(
                     [Topic()], new NewTopicSettings(Partitions(), -1, ConfigsOf(request), [], false))),
             ("PATCH", "/api/topics") => ClientTask.NewOnTopics(
-                TopicTask.NewAlterTopics([Topic()], Partitions(), ConfigsOf(request))),
+                TopicTask.NewAlterTopics([Topic()], Partitions(), false, ConfigsOf(request))),
             ("DELETE", "/api/topics") => ClientTask.NewOnTopics(TopicTask.NewDeleteTopics(
                 request.Parameter("topic") is null && request.Body.Length > 0 ? NamesOf(request) : [Topic()], false)),
             ("GET", "/api/configs") => ClientTask.NewOnConfigs(AllConfigsOf(ConfigOwner.NewOfGroup(Group()))),
@@ -216,16 +216,7 @@ internal sealed class ClusterCalls(
 
     /// <summary>The defaults for tables and validation, which DescribeConfigs leaves out as Kafka lacks them.</summary>
     private static IEnumerable<DescribeConfigsResponse.DescribeConfigsResourceResult> OwnTopicDefaults() =>
-        from definition in Domain.TopicConfig.definitions
-        where definition.IsInternal
-        select new DescribeConfigsResponse.DescribeConfigsResourceResult
-        {
-            Name = definition.Name,
-            Value = definition.Default,
-            ConfigSource = (sbyte)Broker.Settings.ConfigSource.Default,
-            ConfigType = (sbyte)definition.Type,
-            Documentation = definition.Documentation,
-        };
+        Domain.TopicConfig.definitions.Where(static one => one.IsInternal).Select(ConfigWords.DefaultOf);
 
     private static ResetTarget TargetOf(HttpRequest request) => request.Required("to") switch
     {

@@ -100,6 +100,7 @@ let private meanings: (string * ClientTask) list = [
         AlterTopics(
             [| "a" |],
             -1,
+            false,
             [|
                 change "retention.ms" "604800000"
                 change "retention.bytes" "1000000000"
@@ -115,8 +116,8 @@ let private meanings: (string * ClientTask) list = [
     "topic describe", OnTopics(DescribeTopics [||])
     "topic describe a b a", OnTopics(DescribeTopics [| "a"; "b" |])
     "topic alter a --partitions 5 --config k=v --delete-config l",
-    OnTopics(AlterTopics([| "a" |], 5, [| change "k" "v"; change "l" null |]))
-    "topic alter a --config k=", OnTopics(AlterTopics([| "a" |], -1, [| change "k" "" |]))
+    OnTopics(AlterTopics([| "a" |], 5, false, [| change "k" "v"; change "l" null |]))
+    "topic alter a --config k=", OnTopics(AlterTopics([| "a" |], -1, false, [| change "k" "" |]))
     "topic delete a b --if-exists", OnTopics(DeleteTopics([| "a"; "b" |], true))
     "topic delete a", OnTopics(DeleteTopics([| "a" |], false))
     "topic list a --unused 30d", OnTopics(ListUnusedTopics([| "a" |], 2_592_000_000L))

@@ -26,7 +26,8 @@ let private messagesIn (page: string) = [
         |> String.concat "\n"
 
     for found in Regex.Matches(text, "`([^`]+)`") do
-        let span = Regex.Replace(found.Groups[1].Value, @"\s+", " ")
+        // A table needs a backslash before each bar.
+        let span = Regex.Replace(found.Groups[1].Value, @"\s+", " ").Replace(@"\|", "|")
         let isSymptom = span.Contains ' ' && symptoms.Contains $"\n| {found.Value}"
         let isProse = Regex.IsMatch(span, "^[A-Za-z]+,? [a-z]+,? [A-Za-z]")
 

@@ -16,6 +16,7 @@ let commands () =
     Map [
         "write-stored-data", StoredData.Writing.run
         "write-configuration-page", Documentation.writeConfigurationPage
+        "write-aliases-page", Shipping.AliasPage.write
     ]
 
 [<EntryPoint>]

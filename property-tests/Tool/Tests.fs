@@ -9,6 +9,7 @@ let tests =
         Parsing.tests
         Output.tests
         Terminals.tests
+        AliasForms.tests
         Chores.tests
         ClientText.tests
         RecordText.tests
@@ -38,6 +39,7 @@ let tests =
             Failures.tests
             SavedSecrets.tests
             DailyHabits.tests
+            FirstTries.tests
             Chores.againstBroker
             LargeLists.tests
             Unused.tests

@@ -406,7 +406,7 @@ let private parsing =
         [ "cat"; "consume"; "t"; "--from"; "soon" ], "--from"
         [ "cat"; "consume"; "t"; "--group"; "g"; "--partition"; "0" ], "--group"
         [ "cat"; "consume"; "t"; "--follow"; "--until"; "end" ], "--until"
-        [ "cat"; "consume"; "t"; "--partitions"; "3" ], "--partitions"
+        [ "cat"; "consume"; "t"; "--create" ], "--create"
         [ "perf"; "produce"; "t"; "--in-flight"; "6" ], "--in-flight"
         [ "perf"; "produce"; "t"; "--throughput"; "1"; "--target-mb"; "1" ], "--target-mb"
         [ "perf"; "consume"; "t"; "--acks"; "1" ], "--acks"

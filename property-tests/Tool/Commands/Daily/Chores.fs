@@ -46,8 +46,6 @@ let private advice () =
         [
             "cat produce t --partitioner md5", "expected one of murmur2, crc32, fnv1a"
             "cat produce t --partitioner crc32 -p 1", "mutually exclusive"
-            "cat produce t -Z", "--null-value ''"
-            "cat consume t -Z", "--null-value NULL"
             "topic produce t -f %k:%v", "--key-separator"
             "cat consume t -f", "--follow"
             "apply -f topics.yaml", "without a flag"
