@@ -14,6 +14,9 @@ internal readonly record struct PartitionLag(Topic Topic, int Partition, long La
     /// <summary>The records that were deleted before the group's members read them.</summary>
     public long ExpiredRecords { get; init; }
 
+    /// <summary>Whether the broker cannot tell yet if the group is delayed or stalled here.</summary>
+    public bool IsUndecided { get; init; }
+
     /// <summary>The longest of the known lags; null if that is 0 while others are unknown.</summary>
     public static long? LongestMs(IReadOnlyCollection<PartitionLag> lags) =>
         lags.Any(static one => one.LagMs > 0) ? lags.Max(static one => one.LagMs)
@@ -235,6 +238,7 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
         }
 
         var isBusy = runs is not null && watched.Exists(one => Stall.isWorkedOn(runs, one.Position));
+        var isNewRun = group is { Members.IsEmpty: false } && runs?.SinceMs > nowMs - Stall.AfterMs;
         return [.. watched.Zip(sights, LagOf)];
 
         PartitionLag LagOf(Watched one, PartitionSight sight)
@@ -245,6 +249,8 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
             return new(one.Topic, one.Key.Partition, lagMs, isStalled)
             {
                 ExpiredRecords = expired > 0 && runs!.Reads.Value(one.Topic.Name) ? expired : 0,
+                IsUndecided = one is { IsKept: true, HasRecords: true }
+                    && TimeLag.isUndecided(one.CanStall, isNewRun, sight, one.Position),
             };
         }
     }

@@ -251,6 +251,19 @@ module TimeLag =
             || mayHaveNoRecord isThorough sight position
             || isImprecise ())
 
+    /// Whether a position may yet prove to be delayed or stalled, because its record arrived before the broker looked.
+    /// `isNewRun` says that the broker has watched the group's members for less time than a stall takes.
+    let isUndecided (hasMembers: bool) (isNewRun: bool) (sight: PartitionSight) (position: LagPosition) =
+        let seen = ArrivalTimes.endAfter (searchFrom position) sight
+        let soon = { sight with PartitionSight.NowMs = sight.NowMs + SearchAfterMs }
+
+        sight.NowMs - seen.AfterMs > DelayedAboveMs
+        && match position.First with
+           | FirstUnread.Unknown -> (isNewRun && not position.HasMoved) || isSearchDue hasMembers soon position
+           | FirstUnread.Found _ -> isNewRun && not position.HasMoved
+           | FirstUnread.NoneBefore _
+           | FirstUnread.Unreadable _ -> false
+
     /// Notes that a search has found no record before an offset.
     let foundNone (endOffset: int64) (position: LagPosition) = {
         position with

@@ -18,6 +18,11 @@ internal sealed record GroupDelay(string Group, long? LagMs, int StalledPartitio
     /// <summary>The records that were deleted before the group's members read them.</summary>
     public long ExpiredRecords { get; init; }
 
+    /// <summary>Whether the broker cannot tell yet if the group is delayed or stalled in some partition.</summary>
+    public bool IsUndecided { get; init; }
+
+    public bool IsLate => IsDelayed || StalledPartitions > 0 || ExpiredRecords > 0;
+
     public bool IsDelayed => LagMs > TimeLag.DelayedAboveMs;
 
     /// <summary>Writes the delay as properties of a JSON object.</summary>
@@ -69,22 +74,22 @@ internal sealed class GroupDelays(
         return delays;
     }
 
-    /// <summary>Finds the stalled and delayed groups in memory, the worst first; none if the store is slow.</summary>
+    /// <summary>Finds the late and undecided groups in memory, the worst first; null if the store is slow.</summary>
     /// <param name="user">The visitor; null for one who may see only their number.</param>
-    public async Task<GroupDelay[]> FindLateAsync(ConnectionInfo? user)
+    public async Task<GroupDelay[]?> FindLateAsync(ConnectionInfo? user)
     {
         var reading = directory.CatchUpAsync(MaxStateAge, cluster.Shards).AsTask();
         await reading.WaitAsync(StoreTimeout, clock).Settled();
         if (reading is not { IsCompletedSuccessfully: true, Result: true })
         {
-            return [];
+            return null;
         }
 
         return
         [
             .. cluster.Shards.SelectMany(static shard => shard.Replica.Current.State.Groups)
                 .Select(one => Measure(one.Key, one.Value, null, user))
-                .Where(static one => one.IsDelayed || one.StalledPartitions > 0 || one.ExpiredRecords > 0)
+                .Where(static one => one.IsLate || one.IsUndecided)
                 .Where(one => Allows(user, ResourceType.Group, one.Group))
                 .OrderByDescending(static one => one.StalledPartitions > 0 || one.ExpiredRecords > 0)
                 .ThenByDescending(static one => one.Rank)
@@ -93,8 +98,10 @@ internal sealed class GroupDelays(
     }
 
     /// <summary>Writes the number of late groups, and for a user the first of them.</summary>
-    public static void WriteLate(Utf8JsonWriter json, GroupDelay[] late, bool withNames)
+    public static void WriteLate(Utf8JsonWriter json, GroupDelay[]? found, bool withNames)
     {
+        var late = Array.FindAll(found ?? [], static one => one.IsLate);
+        json.WriteBoolean("groupCheckPending", late.Length != found?.Length);
         json.WriteNumber("lateGroupCount", late.Length);
         json.WriteObjects("lateGroups", late.Take(withNames ? MaxListed : 0), one =>
         {
@@ -117,6 +124,7 @@ internal sealed class GroupDelays(
         {
             Rank = GroupProgress.RankOf(group, positions),
             ExpiredRecords = PartitionLag.TotalExpired(shown),
+            IsUndecided = Array.Exists(shown, static one => one.IsUndecided),
         };
     }
 

@@ -12,7 +12,8 @@ const DETAILS = { tables: 'tables', connections: 'connections' };
 const affectsWrites = ({ kind, cause }) => kind === 'store' || kind === 'writes' || (kind === 'space' && cause);
 
 function health({
-    problem, problems, storeMicroseconds, answeringBrokers, silentBrokers, lateGroupCount, history: { timeMs, commits },
+    problem, problems, storeMicroseconds, answeringBrokers, silentBrokers, lateGroupCount, groupCheckPending,
+    history: { timeMs, commits },
 }) {
     if (problem && problems.length === 0) return element('p.banner.warning', `The last health check failed: ${problem}.`);
     if (problem) return element('p.banner.bad', `No writes since ${clock(timeMs[commits.indexOf(commits.at(-1))])}: ${problem}.`);
@@ -22,6 +23,9 @@ function health({
     if (lateGroupCount > 0 && silentBrokers === 0) {
         const groups = `${counted(lateGroupCount, 'group')} ${lateGroupCount > 1 ? 'are' : 'is'}`;
         return element('p.banner.warning', `${well} ${groups} stalled or delayed.`);
+    }
+    if (groupCheckPending && silentBrokers === 0) {
+        return element('p.banner', `${well} Still checking whether groups are stalled or delayed…`);
     }
     return silentBrokers > 0
         ? element('p.banner.warning', `${well} No response from ${counted(silentBrokers, 'other broker')}.`)
