@@ -639,6 +639,10 @@ module internal ClientCommands =
             "tansu group reset-offsets shop --all-topics --at -10m --execute"
             "tansu group reset-offsets shop-v2 --all-topics --to-group shop --execute"
           ]
+        | "cat consume" -> [
+            "tansu cat consume orders --where status=FAILED --where 'item.count>2'"
+            "tansu cat consume orders --fields offset,key,status,item.count --csv > orders.csv"
+          ]
         | "cat resend" -> [
             "tansu cat resend orders-dlt --search TimeoutException --execute"
             "tansu cat resend orders -p 1 --from 42 --until 43 --to orders-dlt --execute"

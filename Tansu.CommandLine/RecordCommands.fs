@@ -77,6 +77,11 @@ module internal RecordCommands =
     let private filters = [
         flag "--key" "text" "Only records with exactly this key. Alias: -k."
         flag "--search" "text" "Only records whose key, value or headers contain this text, in any case."
+        flag
+            "--where"
+            "condition"
+            "Only records with such a field: status=FAILED, 'item.count>2', key.id!=7 or header.source=web. \
+             Keys and values are decoded by their schemas. May be repeated, and all must hold."
     ]
 
     let private partitions =
@@ -168,6 +173,8 @@ module internal RecordCommands =
                     "format"
                     "json for one object per line, or a template with %k key, %v or %s value, %K and %S their lengths, %t topic, %p partition, %o offset, %T timestamp, %h headers, %% percent, \\n \\t \\xNN characters. No newline is added to a template. [default: the value and a newline]"
                 flag "--json" "" "The same as --format json."
+                flag "--fields" "paths" "Print a table of these fields, such as offset,key,status,item.count."
+                flag "--csv" "" "Print the --fields as CSV, or else each record's position, time, key and value."
                 flag "--details" "" "Print each record's position, time, key, headers and value on separate lines."
                 flag "--key-separator" "text" "Print the key and this text before each value. Alias: -K."
                 flag "--null-value" "text" "The text to print for a null key or value. [default: nothing]"
@@ -193,6 +200,7 @@ module internal RecordCommands =
                 "--resume"
                 "offsets"
                 "Read only these offsets, such as 0:120-499,1:0-7. An interrupted run prints them."
+            flag "--skip-rejected" "" "List all records that cannot be resent and continue, instead of stopping."
             flag "--execute" "" "Resend the records. Without this flag the command only shows a preview."
             flag "--json" "" "Print one JSON document instead of tables."
         ]

@@ -230,12 +230,26 @@ module internal RecordReading =
                 Error
                     "beginning, end, an offset, -N for the last N, -1h for an hour ago, a time such as 2026-01-31T12:00:00Z, or @milliseconds"
 
+    let private fields (flag: string) (read: string -> 'item array) typed =
+        let items (text: string) =
+            try
+                read text
+            with :? FormatException as wrong ->
+                refuse $"{flag}: '{text}' is not allowed: {wrong.Message}"
+
+        all flag typed |> Array.ofList |> Array.collect items
+
     let private consume typed : ConsumeTask =
+        let isTable = has "--fields" typed || has "--csv" typed
+        let isCsv = has "--csv" typed || (isTable && one "--format" typed = Some "csv")
+
         let layouts =
             [ "--details"; "--key-separator"; "--format"; "--json" ]
             |> List.filter (fun flag -> has flag typed)
 
         match layouts with
+        | [ "--format" ] when isTable && one "--format" typed = Some "csv" -> ()
+        | other :: _ when isTable -> refuse $"--fields and --csv print columns, and cannot be combined with {other}"
         | first :: second :: _ when first <> "--format" -> refuse $"{first} and {second} are mutually exclusive"
         | _ -> ()
 
@@ -281,7 +295,7 @@ module internal RecordReading =
             IsReadCommitted = isReadCommitted "read_committed" typed
             Group = Option.toObj group
             Format =
-                if isJson then
+                if isJson || isTable then
                     null
                 else
                     format |> Option.map unescape |> Option.toObj
@@ -292,6 +306,9 @@ module internal RecordReading =
             ShowsDetails = has "--details" typed
             OnlyKey = text "--key" typed
             Search = text "--search" typed
+            Conditions = fields "--where" FieldSyntax.conditions typed
+            Columns = fields "--fields" FieldSyntax.paths typed
+            IsCsv = isCsv
         }
 
     let private resendRange (text: string) : ResendRange =
@@ -317,6 +334,7 @@ module internal RecordReading =
             TargetTopic = text "--to" typed
             Partitioner = partitioner typed
             Remaining = Array.ofList ranges
+            SkipsRejected = has "--skip-rejected" typed
         }
 
     let private perf kind typed : PerfTask =

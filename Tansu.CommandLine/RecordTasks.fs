@@ -94,6 +94,12 @@ type ConsumeTask = {
     OnlyKey: string | null
     /// The text that a record's key, value or headers must contain, in any case; null for any.
     Search: string | null
+    /// The conditions that a record's fields must all meet.
+    Conditions: FieldCondition array
+    /// The fields to print as a table or as CSV; empty for none.
+    Columns: FieldPath array
+    /// Whether to print CSV. Without columns, it has each record's position, time, key and value.
+    IsCsv: bool
 }
 
 /// Offsets of a partition. `EndOffset` is the offset after the last one.
@@ -111,6 +117,8 @@ type ResendTask = {
     Partitioner: string | null
     /// The offsets that an interrupted run has left. If there are any, they replace the selection's positions.
     Remaining: ResendRange array
+    /// Whether to list the records that cannot be resent and continue, instead of stopping at the first.
+    SkipsRejected: bool
 }
 
 /// The kinds of measurements of `tansu perf`.

@@ -74,11 +74,19 @@ public readonly record struct Framing(int Id, Guid? SchemaGuid, ReadOnlyMemory<b
     }
 
     /// <summary>Appends the datum as JSON. Little is escaped, so that a search finds the shown text.</summary>
+    /// <remarks>With <paramref name="hasAllFields"/>, it uses <see cref="Schema.DecodeAllFields"/>.</remarks>
     /// <exception cref="SchemaException">The datum does not fit.</exception>
-    public void Decode(Schema schema, IBufferWriter<byte> output, bool isReadable)
+    public void Decode(Schema schema, IBufferWriter<byte> output, bool isReadable, bool hasAllFields = false)
     {
         using var json = new Utf8JsonWriter(output, JsonOutput.Relaxed);
-        schema.Decode(Datum, IsFramed, json, isReadable);
+        if (hasAllFields)
+        {
+            schema.DecodeAllFields(Datum, IsFramed, json);
+        }
+        else
+        {
+            schema.Decode(Datum, IsFramed, json, isReadable);
+        }
     }
 
     /// <summary>Makes a key or value of a schema's id and a datum that was encoded as framed.</summary>

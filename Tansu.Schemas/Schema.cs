@@ -83,6 +83,11 @@ public abstract class Schema
     public abstract void Decode(
         ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false);
 
+    /// <summary>Writes a readable datum with the zeros that its format omits, so that they can be compared.</summary>
+    /// <exception cref="SchemaException">The datum does not fit.</exception>
+    public virtual void DecodeAllFields(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json) =>
+        Decode(datum, isFramed, json, isReadable: true);
+
     /// <summary>Makes a datum of a JSON value.</summary>
     /// <exception cref="SchemaException">The value does not fit.</exception>
     public abstract byte[] Encode(JsonElement value, bool isFramed);

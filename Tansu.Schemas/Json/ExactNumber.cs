@@ -7,7 +7,7 @@ namespace Tansu.Schemas.Json;
 /// <param name="Sign">-1, 0 or 1.</param>
 /// <param name="Digits">The digits, without zeros at either end.</param>
 /// <param name="Exponent">The power of ten.</param>
-internal readonly record struct ExactNumber(int Sign, string Digits, long Exponent)
+public readonly record struct ExactNumber(int Sign, string Digits, long Exponent)
 {
     /// <summary>The most digits of a divisor.</summary>
     public const int MaxDivisorDigits = 18;

@@ -11,6 +11,9 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
 
     private readonly long _start = json.BytesCommitted + json.BytesPending;
 
+    /// <summary>Whether absent fields without presence are written too, as 0, false or the like.</summary>
+    public bool WritesZeros { get; init; }
+
     /// <summary>Writes a message, and its type's name if a reader cannot know that.</summary>
     public void Write(Message message, ReadOnlyMemory<byte> bytes, bool namesType = false)
     {
@@ -25,10 +28,17 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
             json.WriteString(JsonEncoder.TypeKey, message.FullName);
         }
 
+        var written = WritesZeros ? new HashSet<Field>() : null;
         foreach (var (field, values) in Wire.Fields(bytes, message.Find))
         {
             json.WritePropertyName(field.JsonName);
             WriteField(field, values);
+            written?.Add(field);
+        }
+
+        if (written is not null)
+        {
+            WriteZeros(message, written);
         }
 
         json.WriteEndObject();
@@ -39,6 +49,15 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
 
     private static string? TextOf(Field field, Item item) =>
         WrittenTypes.TextOf(field, number => Values(field.Message!, item.Bytes, number).LastOrDefault());
+
+    private void WriteZeros(Message message, HashSet<Field> written)
+    {
+        foreach (var field in message.Fields.Where(one => !one.HasPresence && !written.Contains(one)))
+        {
+            json.WritePropertyName(field.JsonName);
+            WriteValue(field, default);
+        }
+    }
 
     private bool WritesWellKnown(string name, Message message, ReadOnlyMemory<byte> bytes)
     {

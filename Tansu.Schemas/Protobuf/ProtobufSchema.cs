@@ -81,16 +81,12 @@ internal sealed class ProtobufSchema : Schema
     public override string? TypeNameOf(ReadOnlyMemory<byte> datum, bool isFramed) =>
         MessageOf(datum.Span, isFramed, out _)?.FullName;
 
-    public override void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false)
-    {
-        if (ProblemOf(datum, isFramed) is { } problem)
-        {
-            throw new SchemaException(problem);
-        }
+    public override void Decode(
+        ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false) =>
+        Decode(datum, isFramed, new JsonDecoder(json, isReadable));
 
-        var message = MessageOf(datum.Span, isFramed, out var start)!;
-        new JsonDecoder(json, isReadable).Write(message, datum[start..], namesType: message != _types.Messages[0]);
-    }
+    public override void DecodeAllFields(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json) =>
+        Decode(datum, isFramed, new JsonDecoder(json, isReadable: true) { WritesZeros = true });
 
     public override byte[] Encode(JsonElement value, bool isFramed)
     {
@@ -172,5 +168,16 @@ internal sealed class ProtobufSchema : Schema
         }
 
         return (Message)container;
+    }
+
+    private void Decode(ReadOnlyMemory<byte> datum, bool isFramed, JsonDecoder decoder)
+    {
+        if (ProblemOf(datum, isFramed) is { } problem)
+        {
+            throw new SchemaException(problem);
+        }
+
+        var message = MessageOf(datum.Span, isFramed, out var start)!;
+        decoder.Write(message, datum[start..], namesType: message != _types.Messages[0]);
     }
 }

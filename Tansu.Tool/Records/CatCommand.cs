@@ -56,11 +56,10 @@ internal static class CatCommand
                     };
                     return await command.RunAsync(cancellationToken).ConfigureAwait(false) ? 0 : 1;
                 case ClientTask.ConsumeRecords consume:
-                    using (var registry = consume.Item.Decodes ? Registries.ClientOf(settings) : null)
+                    using (var registry =
+                        RecordFilter.NeedsDecoder(consume.Item) ? Registries.ClientOf(settings) : null)
                     {
-                        var decoder = registry is null
-                            ? null
-                            : new RecordDecoder(registry, new(client), consume.Item.IsReadable, errors);
+                        var decoder = RecordFilter.DecoderOf(consume.Item, registry, client, errors);
                         var consumer = new ConsumeCommand(client, consume.Item, decoder, output, errors);
                         await consumer.RunAsync(cancellationToken).ConfigureAwait(false);
                         if (!consumer.HasRead && ExplainNoRecords(consume.Item) is { } note)

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using Tansu.Client;
 using Tansu.Codec.Platform;
 using Tansu.Codec.Records;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Schemas;
 using Tansu.Tool.Schemas;
@@ -25,6 +26,8 @@ internal sealed class ConsumeCommand(
     private bool _hasNotedSchema;
     private Dictionary<TopicPartition, long>? _ends;
     private RecordPrinter? _printer;
+    private FieldPrinter? _table;
+    private bool _hasNotedFields;
     private long _left = task.Count < 0 ? long.MaxValue : task.Count;
 
     /// <summary>Prints each record, instead of the task's format.</summary>
@@ -56,11 +59,18 @@ internal sealed class ConsumeCommand(
     /// <summary>Does the same for these topics. A later run resumes at the positions of the earlier one.</summary>
     public async Task RunAsync(string[] topics, CancellationToken cancellationToken)
     {
-        _printer = new RecordPrinter(task, _buffer) { Decoder = decoder };
+        _printer = new RecordPrinter(task, _buffer) { Decoder = task.Decodes ? decoder : null };
+        _table = _filter.Fields.Row.Columns.Length > 0 ? new(task, _filter.Fields.Row, _buffer) : null;
+        if (task.Format?.TrimEnd().ToUpperInvariant() == "CSV")
+        {
+            Note("--format csv is a template that prints \"csv\" for each record; for CSV, use --csv");
+        }
+
         try
         {
             var names = new TypedNames(client, errors);
             var partitions = await names.PartitionsAsync(topics, task.Partitions, cancellationToken);
+            _table?.PrintCsvHeading();
             if (task.Group is { } group)
             {
                 await names.TellIfNewGroupAsync(group, cancellationToken);
@@ -85,8 +95,24 @@ internal sealed class ConsumeCommand(
         }
         finally
         {
+            _table?.Release();
             await _buffer.FlushAsync(CancellationToken.None);
         }
+
+        _filter.ReportFields(Note);
+    }
+
+    private void Note(string text) => errors.WriteLine($"note: {ControlCharacters.EscapeLine(text)}");
+
+    // A table waits for more rows, unless a user waits for them or a group is about to commit them.
+    private ValueTask FlushAsync(CancellationToken cancellationToken)
+    {
+        if (task.Follows || task.Group is not null)
+        {
+            _table?.Release();
+        }
+
+        return _buffer.FlushAsync(cancellationToken);
     }
 
     private async Task RunInGroupAsync(string group, string[] topics, CancellationToken cancellationToken)
@@ -155,7 +181,7 @@ internal sealed class ConsumeCommand(
             await heartbeats;
         }
 
-        await _buffer.FlushAsync(cancellationToken);
+        await FlushAsync(cancellationToken);
         await CommitAsync(member, cancellationToken);
         return isOver;
     }
@@ -185,7 +211,7 @@ internal sealed class ConsumeCommand(
         using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(5));
         try
         {
-            await _buffer.FlushAsync(limit.Token);
+            await FlushAsync(limit.Token);
             await CommitAsync(member, limit.Token);
             await member.LeaveAsync(limit.Token);
         }
@@ -257,7 +283,8 @@ internal sealed class ConsumeCommand(
         };
         var committedAt = Stopwatch.GetTimestamp();
         var fetches = !isInOrder ? new RecordFetcher(client, options, from).ReadAsync(cancellationToken)
-            : task.Search is null ? new OrderedFetcher(client, options, from).ReadAsync(cancellationToken)
+            : task is { Search: null, Conditions: [] }
+                ? new OrderedFetcher(client, options, from).ReadAsync(cancellationToken)
             : new SearchFetcher(client, options, from).ReadAsync(cancellationToken);
         await foreach (var fetched in fetches)
         {
@@ -273,7 +300,7 @@ internal sealed class ConsumeCommand(
 
                     if (_buffer.HasEnough)
                     {
-                        await _buffer.FlushAsync(cancellationToken);
+                        await FlushAsync(cancellationToken);
                     }
 
                     if (_left == 0)
@@ -288,11 +315,17 @@ internal sealed class ConsumeCommand(
                 }
             }
 
-            await _buffer.FlushAsync(cancellationToken);
+            await FlushAsync(cancellationToken);
             if (member is not null && Stopwatch.GetElapsedTime(committedAt) >= CommitInterval)
             {
                 await CommitAsync(member, cancellationToken);
                 committedAt = Stopwatch.GetTimestamp();
+            }
+
+            if (task.Follows && !_hasNotedFields && _filter.Fields.HasScanned)
+            {
+                _hasNotedFields = true;
+                _filter.ReportFields(Note);
             }
 
             if (task.Follows && heldBack is not null)
@@ -342,7 +375,11 @@ internal sealed class ConsumeCommand(
                     continue;
                 }
 
-                if (Formatter is null)
+                if (_table is not null)
+                {
+                    _table.Print(batch.Partition, _filter.WithFields(batch.Partition, record));
+                }
+                else if (Formatter is null)
                 {
                     _printer!.Print(batch.Partition, record);
                 }
@@ -376,7 +413,8 @@ internal sealed class ConsumeCommand(
 
     private void NoteUndecoded(in Record record)
     {
-        if ((_buffer.IsTerminal || task.Search is not null) && !_hasNotedSchema && decoder is null && Formatter is null
+        if ((_buffer.IsTerminal || task.Search is not null) && !_hasNotedSchema && !task.Decodes
+            && Formatter is null && _table is null
             && Framing.TryRead(record, isKey: false, out var framing) && framing is not { Id: <= 0, SchemaGuid: null })
         {
             _hasNotedSchema = true;

@@ -6,21 +6,48 @@ using Tansu.Tool.Schemas;
 
 namespace Tansu.Tool.Records;
 
-/// <summary>Selects records by `--key` and `--search`, which apply to keys and values as they are printed.</summary>
+/// <summary>
+/// Selects records by `--key` and `--search`, which apply to keys and values as they are printed, and by `--where`,
+/// which always decodes them.
+/// </summary>
 internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
 {
     private readonly byte[]? _key = task.OnlyKey is null ? null : Encoding.UTF8.GetBytes(task.OnlyKey);
     private readonly TextSearch? _search = task.Search is null ? null : new(task.Search, ignoresCase: true);
+    private readonly RecordDecoder? _ofPrinted = task.Decodes ? decoder : null;
+    private readonly HashSet<string> _noted = [];
+
+    /// <summary>The conditions and columns.</summary>
+    public FieldQuery Fields { get; } = QueryOf(task);
+
+    /// <summary>Whether a task may need a schema registry.</summary>
+    public static bool NeedsDecoder(ConsumeTask task) =>
+        task.Decodes || QueryOf(task) is { ReadsKeys: true } or { ReadsValues: true };
+
+    /// <summary>Creates a task's decoder, which fetches schemas only for the parts that the task reads.</summary>
+    public static RecordDecoder? DecoderOf(
+        ConsumeTask task, RegistryClient? registry, KafkaClient client, TextWriter errors) => registry is null
+        ? null
+        : new(registry, new(client), task.IsReadable, errors)
+        {
+            DecodesKeys = task.Decodes || QueryOf(task).ReadsKeys,
+            DecodesValues = task.Decodes || QueryOf(task).ReadsValues,
+        };
 
     /// <summary>Whether a record is selected. The decoder must have fetched the record's schemas.</summary>
     public bool Accepts(TopicPartition partition, in Record record)
     {
+        if (!Fields.IsIdle && !Fields.Accepts(partition, WithFields(partition, record)))
+        {
+            return false;
+        }
+
         if (_key is null && _search is null)
         {
             return true;
         }
 
-        var decodedKey = decoder?.Decode(partition, record, isKey: true);
+        var decodedKey = _ofPrinted?.Decode(partition, record, isKey: true);
         var key = decodedKey ?? record.Key;
         if (_key is not null && !IsKey(key) && !IsKey(decodedKey?.Trim((byte)'"')))
         {
@@ -28,8 +55,26 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
         }
 
         return _search is null || _search.Matches(
-            record with { Key = key, Value = decoder?.Decode(partition, record, isKey: false) ?? record.Value });
+            record with { Key = key, Value = _ofPrinted?.Decode(partition, record, isKey: false) ?? record.Value });
     }
+
+    /// <summary>Decodes a record for its fields. The result is valid until the decoder is used again.</summary>
+    public Record WithFields(TopicPartition partition, in Record record) => record with
+    {
+        Key = decoder?.Decode(partition, record, isKey: true, hasAllFields: true) ?? record.Key,
+        Value = decoder?.Decode(partition, record, isKey: false, hasAllFields: true) ?? record.Value,
+    };
+
+    /// <summary>Reports the fields that no record so far has had, each only once.</summary>
+    public void ReportFields(Action<string> report)
+    {
+        foreach (var note in Fields.Notes().Where(one => _noted.Add(one.Text)))
+        {
+            report(note.Text);
+        }
+    }
+
+    private static FieldQuery QueryOf(ConsumeTask task) => new(task.Conditions, task.Columns, task.IsCsv);
 
     private bool IsKey(ReadOnlyMemory<byte>? key) => key is { } bytes && bytes.Span.SequenceEqual(_key);
 }

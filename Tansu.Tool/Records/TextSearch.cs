@@ -22,8 +22,8 @@ internal sealed class TextSearch(string text, bool ignoresCase)
         return matches;
     }
 
-    // Works in place, since no escape is shorter than its character.
-    private static Span<char> Unescape(Span<char> json)
+    /// <summary>Replaces JSON's escapes in place, since no escape is shorter than its character.</summary>
+    public static Span<char> Unescape(Span<char> json)
     {
         var length = 0;
         for (var at = 0; at < json.Length; at++)

@@ -4,7 +4,6 @@ using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Tool.Connecting;
 using Tansu.Tool.Records;
-using Tansu.Tool.Schemas;
 using Tansu.Tool.Terminal;
 using static Tansu.Tool.Terminal.ValueText;
 
@@ -13,6 +12,9 @@ namespace Tansu.Tool.Resending;
 /// <summary>Runs `tansu cat resend`: reads the records once for the preview, and again to send them.</summary>
 internal sealed class ResendCommand(ResendTask task, ResendSource source, Resender resender, CommandOutput output)
 {
+    /// <summary>The most skipped records whose offsets fit on a command line.</summary>
+    private const int MaxRetried = 4000;
+
     private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(2);
 
     private readonly Stopwatch _sinceProgress = Stopwatch.StartNew();
@@ -27,6 +29,9 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
     private long _planned;
 
     private string ThemOrIt => resender.RejectedCount == 1 ? "it" : "them";
+
+    /// <summary>Whether a rejected record has ended the run.</summary>
+    private bool IsBlocked => resender.RejectedCount > 0 && !task.SkipsRejected;
 
     /// <summary>Runs the task. The exit code is 1 if it fails or is interrupted.</summary>
     /// <param name="settings">The cluster's addresses.</param>
@@ -46,15 +51,16 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
         try
         {
             await using var client = Clients.ClientOf(settings, version);
-            using var registry = task.Selection.Decodes ? Registries.ClientOf(settings) : null;
-            var decoder = registry is null
-                ? null
-                : new RecordDecoder(registry, new(client), task.Selection.IsReadable, TextWriter.Null);
+            using var registry = RecordFilter.NeedsDecoder(task.Selection) ? Registries.ClientOf(settings) : null;
+            var decoder = RecordFilter.DecoderOf(task.Selection, registry, client, TextWriter.Null);
             await using var writer = new ResendWriter(client);
             var resender = new Resender(client, writer.WriteAsync, (topic, count, isCompacted) =>
                 task.Partitioner is { } partitioner
                     ? KeyPlacement.By(KeyHash.Named(partitioner), count)
-                    : new KeyPlacement(client, topic, count, isCompacted, KeyScanLimits.OfCommand).PlaceAsync);
+                    : new KeyPlacement(client, topic, count, isCompacted, KeyScanLimits.OfCommand).PlaceAsync)
+            {
+                SkipsRejected = task.SkipsRejected,
+            };
             var command = new ResendCommand(task, new(client, task, decoder, output), resender, output);
             await command.PreviewAsync(stop);
             var executes = settings.Consent.IsGiven && !output.HasFailed;
@@ -103,6 +109,7 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
             }
         }
 
+        source.ReportFields();
         output.Table(table);
         foreach (var target in resender.Targets)
         {
@@ -141,7 +148,7 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
     private void ReportEmptyLetters()
     {
         resender.ReportRejections(output);
-        if (resender.RejectedCount > 0 && resender.RejectedCount < _planned)
+        if (IsBlocked && resender.RejectedCount < _planned)
         {
             output.Notice($"to skip {ThemOrIt}, rerun with --resume {_others}");
         }
@@ -185,7 +192,8 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
         _remaining.Remove(partition, 0, piece[0].Offset);
         try
         {
-            for (var unsent = new Queue<RecordCopy>(piece); unsent.Count > 0 && resender.RejectedCount == 0;)
+            var unsent = new Queue<RecordCopy>(piece.FindAll(static record => !record.IsRejected));
+            while (unsent.Count > 0 && !IsBlocked)
             {
                 stop.ThrowIfCancellationRequested();
                 ShowProgress($"{resender.Resent} of {RecordCount(_planned)} resent; "
@@ -193,11 +201,11 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
                 await resender.SendStepAsync(unsent);
             }
 
-            return resender.RejectedCount == 0;
+            return !IsBlocked;
         }
         finally
         {
-            _remaining.Remove(piece, static record => record.IsSent);
+            _remaining.Remove(piece, record => record.IsSent || (record.IsRejected && task.SkipsRejected));
             _others = new(_remaining.Ranges);
             _others.Remove(piece, static record => record.IsRejected);
         }
@@ -207,9 +215,10 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
     {
         if (_remaining.Ranges.Count == 0)
         {
-            if (resender.Resent < _planned)
+            ReportSkipped();
+            if (_planned - resender.Resent - resender.RejectedCount is > 0 and var gone)
             {
-                output.Fail($"{RecordCount(_planned - resender.Resent)} of the preview no longer existed");
+                output.Fail($"{RecordCount(gone)} of the preview no longer existed");
             }
 
             return;
@@ -217,7 +226,7 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
 
         var repeats = resender.PossibleDuplicates;
         var caveat = repeats > 0 ? $", which may repeat {RecordCount(repeats)}" : "";
-        string[] advice = resender.RejectedCount == 0
+        string[] advice = !IsBlocked
             ? [$"to continue{caveat}, rerun with --resume {_remaining}"]
             :
             [
@@ -228,26 +237,52 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
             ];
         onUnfinished(string.Join("; ", advice));
         resender.ReportRejections(output);
+        ReportSkipped();
         if (failure is not null)
         {
             output.Fail(failure);
         }
 
         Array.ForEach(advice, output.Notice);
+        if (IsBlocked && _others.Ranges.Count > 0)
+        {
+            output.Notice("to also skip and list any later rejected records, add --skip-rejected as well");
+        }
+    }
+
+    private void ReportSkipped()
+    {
+        if (!task.SkipsRejected || resender.RejectedCount == 0)
+        {
+            return;
+        }
+
+        resender.ReportRejections(output);
+        if (resender.RejectedCount <= MaxRetried)
+        {
+            output.Notice($"to retry the skipped records after a fix, use --resume {resender.RejectedOffsets()}");
+        }
+
+        if (resender.RejectedCount == _planned)
+        {
+            output.Fail("all records were rejected");
+        }
     }
 
     private void Summarize(bool isExecuted)
     {
+        var skipped = task.SkipsRejected ? $", {resender.RejectedCount} skipped" : "";
         output.Line(_planned == 0 ? "No record matches."
-            : isExecuted ? $"{resender.Resent} of {RecordCount(_planned)} resent"
+            : isExecuted ? $"{resender.Resent} of {RecordCount(_planned)} resent{skipped}"
             : output.HasFailed ? "Nothing was resent."
             : "Nothing was resent. To apply, rerun with --execute.");
+        var excludes = resender.RejectedCount > 0 && (IsBlocked || !isExecuted);
         output.Document(json =>
         {
             json.WriteBoolean("executed", isExecuted);
             resender.WriteJson(json);
             json.WriteString("remaining", _remaining.ToString());
-            json.WriteString("remainingWithoutRejected", $"{(resender.RejectedCount > 0 ? _others : _remaining)}");
+            json.WriteString("remainingWithoutRejected", $"{(excludes ? _others : _remaining)}");
         });
     }
 

@@ -15,6 +15,9 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
 
     private readonly RecordFilter _filter = new(task.Selection, decoder);
 
+    /// <summary>Reports the fields of `--where` that no record has had.</summary>
+    public void ReportFields() => _filter.ReportFields(output.Notice);
+
     /// <summary>Finds the offsets to read, in order. Records that arrive later lie outside them.</summary>
     public async Task<ResendRange[]> FindRangesAsync(CancellationToken token)
     {
@@ -51,7 +54,8 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
             // A later record must not take the place of a missing one. A portion may start in any gap within the
             // log, but a count of one without a filter names a single record by its offset.
             var isDeleted = from.offset < ranges[0].StartOffset;
-            if (task.Selection.Count >= 0 && (isDeleted || task.Selection is { Count: 1, OnlyKey: null, Search: null }))
+            var isSingle = task.Selection is { Count: 1, OnlyKey: null, Search: null, Conditions: [] };
+            if (task.Selection.Count >= 0 && (isDeleted || isSingle))
             {
                 throw new KafkaClientException(missing, isRetriable: false);
             }

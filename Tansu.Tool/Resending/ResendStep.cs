@@ -15,8 +15,14 @@ internal sealed class ResendStep(List<RecordCopy> records, BatchWriter write, Ti
     /// <summary>The rounds after which a step with a known rejection stops looking for more.</summary>
     private const int MaxRounds = 32;
 
+    /// <summary>A broker may report only a batch's first invalid record, so later batches are small.</summary>
+    private const int RecordsWhileSkipping = 64;
+
     /// <summary>The most records in a partition's next batch, while halving it finds the rejected one.</summary>
     private readonly Dictionary<TopicPartition, int> _limits = [];
+
+    /// <summary>Whether all other records are sent after a rejection, even those with the same key.</summary>
+    public bool SkipsRejected { get; init; }
 
     /// <summary>The number of records whose outcome is unknown.</summary>
     public long InDoubt { get; private set; }
@@ -25,9 +31,11 @@ internal sealed class ResendStep(List<RecordCopy> records, BatchWriter write, Ti
     /// <exception cref="KafkaClientException">The step has failed for another reason, perhaps in part.</exception>
     public async Task RunAsync()
     {
-        for (var round = 0; round < MaxRounds || !records.Exists(static one => one.IsRejected); round++)
+        var maxRounds = SkipsRejected ? int.MaxValue : MaxRounds;
+        for (var round = 0; round < maxRounds || !records.Exists(static one => one.IsRejected); round++)
         {
-            Lane[] lanes = [.. Sendable().GroupBy(static one => one.Target).Select(LaneOf)];
+            var sendable = SkipsRejected ? records.Where(static one => !one.IsSent && !one.IsRejected) : Sendable();
+            Lane[] lanes = [.. sendable.GroupBy(static one => one.Target).Select(LaneOf)];
             if (lanes.Length == 0)
             {
                 return;
@@ -123,6 +131,10 @@ internal sealed class ResendStep(List<RecordCopy> records, BatchWriter write, Ti
         if (named.Length > 0)
         {
             Array.ForEach(named, one => lane.Records[one.BatchIndex].Rejection = Rejection(one.BatchIndexErrorMessage));
+            if (SkipsRejected)
+            {
+                _limits[lane.Target] = RecordsWhileSkipping;
+            }
         }
         else if (lane.Records is [var only])
         {

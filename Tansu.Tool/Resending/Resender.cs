@@ -2,6 +2,7 @@ using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec;
 using Tansu.Codec.Records;
+using Tansu.CommandLine;
 using Tansu.Tool.Records;
 using Tansu.Tool.Terminal;
 
@@ -42,6 +43,10 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
 
     private readonly SortedDictionary<string, ResendTarget> _targets = new(StringComparer.Ordinal);
     private readonly List<(int Partition, long Offset, string Reason)> _rejected = [];
+    private int _listed;
+
+    /// <summary>Whether rejected records are skipped, and so are no failure.</summary>
+    public bool SkipsRejected { get; init; }
 
     public IEnumerable<ResendTarget> Targets => _targets.Values;
 
@@ -51,7 +56,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
     /// <summary>The records of a failed step that may have been written. A retry writes them again.</summary>
     public long PossibleDuplicates { get; private set; }
 
-    /// <summary>The number of records that cannot be sent. The caller stops if there are any.</summary>
+    /// <summary>The number of records that cannot be sent. Any of them stops a caller that does not skip.</summary>
     public int RejectedCount => _rejected.Count;
 
     /// <summary>Counts records for the preview, and checks that their targets exist. No topic is created.</summary>
@@ -81,7 +86,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
     public async Task SendStepAsync(Queue<RecordCopy> unsent)
     {
         var records = await TakeStepAsync(unsent);
-        var step = new ResendStep(records, write, client.Options.TimeProvider);
+        var step = new ResendStep(records, write, client.Options.TimeProvider) { SkipsRejected = SkipsRejected };
         try
         {
             await step.RunAsync();
@@ -94,9 +99,24 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
         }
     }
 
-    /// <summary>Reports the first rejected records as failures.</summary>
+    /// <summary>The offsets of the rejected records.</summary>
+    public UnsentOffsets RejectedOffsets() =>
+        new(_rejected.ConvertAll(static one => new ResendRange(one.Partition, one.Offset, one.Offset + 1)));
+
+    /// <summary>Reports the first rejected records as failures, or lists the newly skipped ones.</summary>
     public void ReportRejections(CommandOutput output)
     {
+        if (SkipsRejected)
+        {
+            while (_listed < _rejected.Count)
+            {
+                var (partition, offset, reason) = _rejected[_listed++];
+                output.Notice($"skipping offset {offset} of partition {partition}: {reason}");
+            }
+
+            return;
+        }
+
         foreach (var (partition, offset, reason) in _rejected.Take(MaxReportedRejections))
         {
             output.Fail($"offset {offset} of partition {partition} cannot be resent: {reason}");

@@ -29,9 +29,22 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     private readonly ArrayBufferWriter<byte> _value = new();
     private long _cachedBytes;
 
+    /// <summary>The topic whose subjects were last looked up, which saves two lookups for each record.</summary>
+    private string? _topic;
+
+    private Schema[]? _unframedKeys;
+    private Schema[]? _unframedValues;
+
+    /// <summary>Whether keys are decoded. If not, their schemas are never fetched.</summary>
+    public bool DecodesKeys { get; init; } = true;
+
+    /// <summary>The same for values.</summary>
+    public bool DecodesValues { get; init; } = true;
+
     /// <summary>A schema that the record needs and that has not been fetched; null for none.</summary>
     public NamedSchema? Missing(string topic, in Record record) =>
-        Missing(topic, record, isKey: true) ?? Missing(topic, record, isKey: false);
+        (DecodesKeys ? Missing(topic, record, isKey: true) : null)
+        ?? (DecodesValues ? Missing(topic, record, isKey: false) : null);
 
     /// <summary>Fetches a schema with its references.</summary>
     /// <exception cref="KafkaClientException">The registry refuses, or does not answer.</exception>
@@ -41,6 +54,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         {
             var subject = await TopicSubject.ReadAsync(admin, name.Topic, name.IsKey, cancellationToken);
             _subjects[name] = (subject.Name, subject.IsUnframed ? await VersionsAsync(subject, cancellationToken) : []);
+            _topic = null;
             return;
         }
 
@@ -71,11 +85,12 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
 
     /// <summary>
     /// The JSON of a key or value whose schema has been fetched, valid until the next record.
-    /// Null if that has no schema or cannot be decoded.
+    /// Null if that has no schema or cannot be decoded. See <see cref="Schema.DecodeAllFields"/> for the last argument.
     /// </summary>
-    public ReadOnlyMemory<byte>? Decode(TopicPartition partition, in Record record, bool isKey)
+    public ReadOnlyMemory<byte>? Decode(
+        TopicPartition partition, in Record record, bool isKey, bool hasAllFields = false)
     {
-        if ((isKey ? record.Key : record.Value) is not { } payload)
+        if (!(isKey ? DecodesKeys : DecodesValues) || (isKey ? record.Key : record.Value) is not { } payload)
         {
             return null;
         }
@@ -86,16 +101,16 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         if (Framing.TryRead(record, isKey, out var framing))
         {
             var (schema, absence) = _schemas[new(partition.Topic, isKey, framing.Id, framing.SchemaGuid)];
-            problem = schema is null ? absence : TryDecode(framing, schema, json);
+            problem = schema is null ? absence : TryDecode(framing, schema, json, hasAllFields);
             if (problem is null)
             {
                 return json.WrittenMemory;
             }
         }
 
-        foreach (var version in _subjects[new(partition.Topic, isKey)].Unframed)
+        foreach (var version in UnframedOf(partition.Topic, isKey)!)
         {
-            if (TryDecode(new(0, null, payload, IsFramed: false), version, json) is not { } misfit)
+            if (TryDecode(new(0, null, payload, IsFramed: false), version, json, hasAllFields) is not { } misfit)
             {
                 return json.WrittenMemory;
             }
@@ -114,12 +129,12 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     }
 
     /// <summary>Replaces the buffer's content by the datum's JSON. Returns null, or the reason why it cannot.</summary>
-    private string? TryDecode(in Framing framing, Schema schema, ArrayBufferWriter<byte> json)
+    private string? TryDecode(in Framing framing, Schema schema, ArrayBufferWriter<byte> json, bool hasAllFields)
     {
         try
         {
             json.ResetWrittenCount();
-            framing.Decode(schema, json, isReadable);
+            framing.Decode(schema, json, isReadable, hasAllFields);
             return null;
         }
         catch (SchemaException misfit)
@@ -128,9 +143,22 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         }
     }
 
+    // Returns null until the subject has been fetched.
+    private Schema[]? UnframedOf(string topic, bool isKey)
+    {
+        if (topic != _topic)
+        {
+            _topic = topic;
+            _unframedKeys = _subjects.TryGetValue(new(topic, true), out var ofKeys) ? ofKeys.Unframed : null;
+            _unframedValues = _subjects.TryGetValue(new(topic, false), out var ofValues) ? ofValues.Unframed : null;
+        }
+
+        return isKey ? _unframedKeys : _unframedValues;
+    }
+
     private NamedSchema? Missing(string topic, in Record record, bool isKey)
     {
-        if ((isKey ? record.Key : record.Value) is not null && !_subjects.ContainsKey(new(topic, isKey)))
+        if ((isKey ? record.Key : record.Value) is not null && UnframedOf(topic, isKey) is null)
         {
             return new(topic, isKey);
         }

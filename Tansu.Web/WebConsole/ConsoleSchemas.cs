@@ -115,12 +115,23 @@ internal sealed class ConsoleSchemas(
     public async Task<RegisteredSchema?> LatestAsync(string subject) =>
         _access.MayRead(subject) ? await Schemas.LatestAsync(subject) : null;
 
-    /// <summary>Makes a key or value of JSON, by the latest schema of a subject.</summary>
+    /// <summary>Makes a key or value of JSON, by the latest schema of a subject, or else by a schema's id.</summary>
     /// <exception cref="SchemaException">The JSON does not fit the schema.</exception>
-    public async Task<byte[]> EncodeAsync(string subject, ReadOnlyMemory<byte> text, bool isFramed)
+    public async Task<byte[]> EncodeAsync(string topic, bool isKey, string? subject, int id, ReadOnlyMemory<byte> text)
     {
-        var (state, version) = await VersionAsync(subject, Registry.Latest);
-        var schema = (await Schemas.ParsedAsync(state, subject, version)).Schema;
+        var isFramed = UnframedSubjectOf(topic, isKey) is null;
+        Schema schema;
+        if (subject is null)
+        {
+            schema = (await FindAsync(topic, isKey, id, null))?.Schema
+                ?? throw new FormatException($"there is no schema {id} that you are authorized to read");
+        }
+        else
+        {
+            var (state, version) = await VersionAsync(subject, Registry.Latest);
+            schema = (await Schemas.ParsedAsync(state, subject, version)).Schema;
+            id = version.Id;
+        }
 
         // Defaults can make a datum of megabytes from a short text, so a large schema encodes in a turn.
         Workspace.Use(Math.Min(schema.HeapBytes * text.Length / 16, Schemas.Work.StepBytes), "The record");
@@ -128,11 +139,12 @@ internal sealed class ConsoleSchemas(
         {
             using var document = JsonDocument.Parse(text);
             var datum = schema.Encode(document.RootElement, isFramed);
-            return isFramed ? Framing.Write(version.Id, datum) : datum;
+            return isFramed ? Framing.Write(id, datum) : datum;
         }
         catch (JsonException malformed)
         {
-            throw new FormatException($"the schema of {subject} needs JSON: {malformed.Message}", malformed);
+            var name = subject is null ? $"schema {id}" : $"the schema of {subject}";
+            throw new FormatException($"{name} needs JSON: {malformed.Message}", malformed);
         }
     }
 

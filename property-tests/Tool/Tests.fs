@@ -13,6 +13,7 @@ let tests =
         Chores.tests
         ClientText.tests
         RecordText.tests
+        Fields.tests
         SavedText.tests
         Properties.tests
         OperationForms.tests

@@ -18,6 +18,15 @@ exports.fitsAndIsText = async page => {
     assert.deepEqual(outside, [], page.url());
 };
 
+// Checks a page at the widths of a phone and a desktop. SCREENSHOTS names a folder for pictures of both.
+exports.check = async ({ page }, name) => {
+    for (const width of [360, 1100]) {
+        await page.setViewportSize({ width, height: 800 });
+        await exports.fitsAndIsText(page);
+        if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${width}.png` });
+    }
+};
+
 // Lists all that scripts of the page can read, and the cookies that they cannot.
 exports.kept = async page => JSON.stringify([
     await page.evaluate(() => [location, document.cookie, { ...localStorage }, { ...sessionStorage }]),

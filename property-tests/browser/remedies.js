@@ -2,7 +2,7 @@
 const assert = require('node:assert/strict');
 const { readFileSync } = require('node:fs');
 const { gzipSync } = require('node:zlib');
-const { fitsAndIsText, START_MS, values } = require('./checks');
+const { check, START_MS, values } = require('./checks');
 
 const PARTITIONS = 6;
 const COMPACT = [{ name: 'cleanup.policy', value: 'compact' }];
@@ -10,14 +10,6 @@ const COMPACT = [{ name: 'cleanup.policy', value: 'compact' }];
 const indexes = length => Array.from({ length }, (_, index) => index);
 // The trailer of gzip begins with the CRC-32 of the content.
 const byLibrdkafka = key => gzipSync(key).subarray(-8).readUInt32LE() % PARTITIONS;
-
-async function check({ page }, name) {
-    for (const width of [360, 1100]) {
-        await page.setViewportSize({ width, height: 800 });
-        await fitsAndIsText(page);
-        if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${width}.png` });
-    }
-}
 
 async function stored({ page }, topic) {
     const all = [];

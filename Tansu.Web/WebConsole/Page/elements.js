@@ -88,7 +88,9 @@ export function agree(heading, contents, action, submit, dismissal = 'Cancel') {
     Object.assign(ask(heading, contents, action, submit).lastChild.lastChild, { textContent: dismissal }).focus();
 }
 
-export const copyButton = (label, text) => button(label, async ({ target }) => {
+// Makes a button that copies a text, or the result of a function at the time of the click.
+export const copyButton = (label, source, kind) => button(label, async ({ target }) => {
+    const text = typeof source === 'function' ? source() : source;
     try {
         await navigator.clipboard.writeText(text);
         target.textContent = 'Copied';
@@ -97,7 +99,7 @@ export const copyButton = (label, text) => button(label, async ({ target }) => {
         // Browsers give the clipboard only to pages on localhost or with TLS.
         prompt('Copy this:', text);
     }
-});
+}, kind);
 
 // Keeps a name in a table on one line, unless it is very long.
 export const unbroken = text => element('span.unbroken', text);

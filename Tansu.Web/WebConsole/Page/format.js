@@ -85,7 +85,11 @@ export function command(listener, ...words) {
     return ['tansu', ...words, '--bootstrap-server', server].map(String).map(quoted).join(' ');
 }
 
-// Makes the command that prints one record. A topic such as `--follow` must not count as a flag.
-export const readCommand = (listener, topic, partition, offset) => command(
+// Makes a command that prints records. A topic such as `--follow` must not count as a flag.
+export const consumeCommand = (listener, topic, flags, ...switches) => command(
     listener, 'cat', 'consume', ...(topic.startsWith('-') ? ['--topic', topic] : [topic]),
-    '--partition', partition, '--from', offset, '--count', 1, '--json');
+    ...Object.entries(flags).flatMap(([name, value]) => ((value ?? '') === '' ? [] : [`--${name}`, value])),
+    ...switches.filter(Boolean));
+
+export const readCommand = (listener, topic, partition, offset, { where, fields } = {}) =>
+    consumeCommand(listener, topic, { partition, from: offset, count: 1, where, fields }, !fields && '--json');

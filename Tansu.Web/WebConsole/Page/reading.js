@@ -14,19 +14,22 @@ const MAX_RANGES_LENGTH = 6000;
 
 const isUnread = range => range.from < range.to;
 
+export const isSearch = query => Boolean(query.search || query.where);
+
 export class Reading {
     skipped = 0;
     #ranges;
     #total;
 
     // Each range has `partition`, `from` and `to`, which is the offset after its last record.
-    constructor(query, ranges, isBackwards) {
+    constructor(query, ranges, isBackwards, onAnswer) {
         this.query = query;
+        this.onAnswer = onAnswer;
         this.isBackwards = isBackwards;
         const unread = ranges.filter(isUnread);
         // Of many partitions, most have no record on the first page. Three records of each tell which.
         const share = Math.max(3, Math.min(PAGE_RECORDS + 1, Math.ceil(2 * PAGE_RECORDS / unread.length)));
-        const window = query.search ? MAX_LIMIT : share;
+        const window = isSearch(query) ? MAX_LIMIT : share;
         this.#ranges = unread.map(range => ({ ...range, found: [], window }));
         this.#total = this.#left;
     }
@@ -51,10 +54,10 @@ export class Reading {
     async step(signal) {
         const ready = this.#ranges.filter(range => range.found.length > 0);
         // A range's next record alone may be a late one, so a list ranks the range by at least two.
-        const least = this.query.search ? 1 : 2;
+        const least = isSearch(this.query) ? 1 : 2;
         const empty = this.#ranges.filter(range => range.found.length < least && isUnread(range));
         // A search shows each match at once, since other partitions may have none for long.
-        if (empty.length > 0 && !(this.query.search && ready.length > 0)) {
+        if (empty.length > 0 && !(isSearch(this.query) && ready.length > 0)) {
             await this.#read([...new Set([...empty, ...this.#soonEmpty(ready)])], signal);
             return undefined;
         }
@@ -85,7 +88,7 @@ export class Reading {
     async #read(ranges, signal) {
         const limit = this.isBackwards ? MAX_LIMIT : Math.min(MAX_LIMIT, ranges[0].window);
         const asked = ranges.map(range => (this.isBackwards ? { ...range, from: this.#gathering(range).next } : range));
-        const pieces = await readPieces({ ...this.query, limit }, asked, signal);
+        const pieces = await readPieces({ ...this.query, limit }, asked, signal, this.onAnswer);
         for (const range of ranges.filter(range => pieces.has(range.partition))) {
             const piece = pieces.get(range.partition);
             const next = piece.next >= piece.end ? range.to : piece.next;
@@ -111,7 +114,7 @@ export class Reading {
 
     // The window grows while it finds little. A search keeps it short, so that matches show soon.
     #take(range, { records, skipped }, rest) {
-        const widest = this.query.search ? MAX_WINDOW : range.to;
+        const widest = isSearch(this.query) ? MAX_WINDOW : range.to;
         if (records.length < PAGE_RECORDS / 2) range.window = Math.min(widest, range.window * 4);
         range.found.push(...records);
         this.skipped += skipped;
@@ -120,12 +123,13 @@ export class Reading {
 }
 
 // Reads a piece of as many of the ranges as one request takes. Returns the pieces by their partitions.
-export async function readPieces(query, ranges, signal) {
-    let length = 0;
+export async function readPieces(query, ranges, signal, onAnswer) {
+    let length = `${new URLSearchParams([['', query.where ?? ''], ['', query.fields ?? '']])}`.length;
     const texts = ranges.map(({ partition, from, to }) => `${partition}.${from}.${to - from}`)
-        .filter(text => (length += text.length + 1) <= MAX_RANGES_LENGTH);
+        .filter((text, index) => (length += text.length + 1) <= MAX_RANGES_LENGTH || index === 0);
     const parameters = { bytes: LINE_BYTES, decode: true, ...query, ranges: texts.join('_') };
-    const { pieces } = await get('pieces', parameters, signal);
+    const { pieces, ...rest } = await get('pieces', parameters, signal);
+    onAnswer(rest);
     const starts = new Map(ranges.map(range => [range.partition, range.from]));
     if (pieces.every(({ partition, next, end }) => next <= starts.get(partition) && next < end)) {
         throw new Error('the broker currently has no free memory for reading records');

@@ -1,10 +1,12 @@
 // Shows one record: as a line that opens to its key, value and headers, and as a page of its own.
 import { change, get } from './api.js';
 import { agree, button, card, choice, copyButton, element, fill, link, note, problem, unbroken } from './elements.js';
+import { clickable, withField } from './fields.js';
 import { bytes, exactTime, hex, number, readCommand, sentence, time } from './format.js';
 import { fromFirstHit, marked } from './hits.js';
 import { moment } from './moments.js';
 import { address, remember } from './place.js';
+import { edit } from './produce.js';
 import { resend } from './resend.js';
 import { save } from './saving.js';
 import { table } from './tables.js';
@@ -17,6 +19,9 @@ const MAX_DEPTH = 40;
 const FOLDED_CHARACTERS = 1500;
 const FOLDED_LINES = 20;
 const FOLDED_TOKENS = 80;
+
+// A longer value does not fit into a condition.
+const CLICKABLE_CHARACTERS = 300;
 
 const FORMATS = [
     ['', 'automatic'], ['text', 'text'], ['json', 'JSON'], ['integer', 'integer'], ['uuid', 'UUID'],
@@ -53,18 +58,24 @@ function folded(text, selector, hits) {
 }
 
 // Builds the tree from the text's own tokens, because parsing would round large numbers and drop repeated names.
-function branch(tokens, label, depth, hits) {
+// The steps are the path to the branch, and `onLeaf` makes a field clickable.
+function branch(tokens, label, steps, hits, onLeaf) {
+    const depth = steps.length;
     const before = tokens.length;
     const token = tokens.pop();
     if (token !== '{' && token !== '[') {
         const selector = token[0] === '"' ? 'span.string' : 'span.literal';
-        return element('div', marked(label, hits), folded(unescaped(token, true), selector, hits));
+        const value = folded(unescaped(token, true), selector, hits);
+        return token.length > CLICKABLE_CHARACTERS || value.querySelector('button')
+            ? element('div', label && onLeaf(steps, '', marked(label, hits)), value)
+            : element('div', onLeaf(steps, unescaped(token), marked(label, hits), value));
     }
     if (depth > MAX_DEPTH) throw new RangeError('too deep');
     const children = [];
     while (!'}]'.includes(tokens.at(-1))) {
-        const name = token === '{' ? `${unescaped(tokens.pop().slice(1, -1))}: ` : '';
-        children.push(branch(tokens, name, depth + 1, hits));
+        const name = token === '{' && tokens.pop();
+        const step = name ? JSON.parse(name) : children.length;
+        children.push(branch(tokens, name ? `${unescaped(name.slice(1, -1))}: ` : '', [...steps, step], hits, onLeaf));
     }
     const open = before - tokens.length <= FOLDED_TOKENS || (depth === 0 && children.length <= FOLDED_LINES)
         || children.some(child => child.querySelector('mark'));
@@ -72,27 +83,34 @@ function branch(tokens, label, depth, hits) {
     return element('details', { open }, element('summary', marked(label, hits), size), children);
 }
 
-function treeOf(text, hits) {
+function treeOf(text, hits, onLeaf) {
     try {
         JSON.parse(text ?? '');
         const tokens = text.match(/"(?:[^"\\]|\\.)*"|[{}[\]]|[^\s,:{}[\]]+/g).reverse();
-        return element('div.tree', branch(tokens, '', 0, hits));
+        return element('div.tree', branch(tokens, '', [], hits, onLeaf));
     } catch {
         return undefined;
     }
 }
 
-function fieldOf(record, name, format, hits) {
+function fieldOf(record, name, { formats, hits, onField }) {
+    const format = formats[`${name}As`];
+    const onLeaf = (...leaf) => clickable(onField, name, ...leaf);
     const [text, base64, id, size] = ['', 'Base64', 'SchemaId', 'Size'].map(part => record[name + part]);
-    const tree = [undefined, 'json', 'schema'].includes(format) && treeOf(text, hits);
+    const tree = [undefined, 'json', 'schema'].includes(format) && treeOf(text, hits, onLeaf);
     const isNoJson = format === 'json' && !tree && !record.cut && text !== null;
     const failure = record[`${name}Problem`] ?? (isNoJson && 'it is not JSON');
     const schema = id === undefined ? '' : ` by schema ${id}`;
     const decoding = failure ? `, not decoded${schema}: ${failure}` : schema && `, decoded${schema}`;
-    const plain = () =>
-        (text === null ? element('pre', textOf(record, name)) : folded(text ?? `bytes ${hexOf(base64)}`, 'pre', hits));
+    function plain() {
+        if (text === null) return element('pre', textOf(record, name));
+        return name === 'key' && text?.length <= CLICKABLE_CHARACTERS
+            ? element('pre', onLeaf([], JSON.stringify(text), marked(text, hits)))
+            : folded(text ?? `bytes ${hexOf(base64)}`, 'pre', hits);
+    }
     return element('div',
-        element('small', sentence(name), decoding, size !== null && ` · ${bytes(size)}`),
+        element('small', sentence(name), decoding, size !== null && ` · ${bytes(size)}`,
+            tree && name === 'value' && ' · click a field to filter by it or show it as a column'),
         tree || plain());
 }
 
@@ -102,6 +120,13 @@ function headerValue(header, hits) {
     }
     return element('pre', marked(header.number, hits),
         header.key.endsWith('timestamp') && ` (${time(+header.number)})`);
+}
+
+function headerName(header, { hits, onField }) {
+    const name = textOf(header, 'key', hits);
+    const value = header.number ?? JSON.stringify(header.value) ?? '';
+    const literal = value.length > CLICKABLE_CHARACTERS ? '' : value;
+    return unbroken(header.key === undefined ? name : clickable(onField, 'header', [header.key], literal, name));
 }
 
 async function download(topic, { partition, offset }, part) {
@@ -144,7 +169,7 @@ const resendOne = (topic, { partition, offset }) => resend('Resend a record',
 // Takes the key's stored bytes and partition, since the page may show it decoded, and producers differ in their hashes.
 const deleteKey = (topic, { partition, offset, headers }, onWritten) => agree('Delete this key?', [
     note(`Sends a tombstone with the key of offset ${offset} to partition ${partition}. `,
-        'In a compacted topic, this deletes all earlier records with that key.'),
+        'Compaction then deletes all earlier records with that key.'),
 ], 'Send tombstone', async () => {
     const key = await (await get('download', { topic, partition, offset, part: 'key' })).arrayBuffer();
     const keyBase64 = btoa(Array.from(new Uint8Array(key), byte => String.fromCharCode(byte)).join(''));
@@ -152,41 +177,62 @@ const deleteKey = (topic, { partition, offset, headers }, onWritten) => agree('D
     onWritten(await change('POST', 'records', { topic }, { keyBase64, value: null, partition, headers: ofSchema }));
 });
 
-function details({ topic, formats, listener, hits, onWritten }, record, ...actions) {
+// Makes a function that tells whether a topic is compacted. It asks once, and says no to a user who may not know.
+export function compactionOf(topic) {
+    let asking;
+    return () => (asking ??= get('configs', { topic }).then(
+        ({ configs }) => configs.some(({ name, value }) => name === 'cleanup.policy' && value.includes('compact')),
+        () => false));
+}
+
+function details(source, record, ...actions) {
+    const { topic, listener, hits, onWritten, chosen } = source;
     const failure = problem();
-    const saving = part => record[`${part}Size`] !== null && button(`Download the ${part}`,
-        () => download(topic, record, part).catch(error => (failure.textContent = sentence(error.message))));
+    const attempt = (label, work) =>
+        button(label, () => work().catch(error => (failure.textContent = sentence(error.message))));
+    const saving = part =>
+        record[`${part}Size`] !== null && attempt(`Download the ${part}`, () => download(topic, record, part));
     return [
-        fieldOf(record, 'key', formats.keyAs, hits),
-        fieldOf(record, 'value', formats.valueAs, hits),
+        fieldOf(record, 'key', source),
+        fieldOf(record, 'value', source),
         table(record.headers, 'No headers.', {
-            Header: header => unbroken(textOf(header, 'key', hits)),
+            Header: header => headerName(header, source),
             Value: header => headerValue(header, hits),
         }),
         record.cut && note('The record is truncated here. Download the key or value to see all of it.'),
         failure,
         element('div.row.middle',
-            copyButton('Copy as a command', readCommand(listener, topic, record.partition, record.offset)),
+            copyButton('Copy as a command', readCommand(listener, topic, record.partition, record.offset, chosen)),
             !record.cut && record.value != null && copyButton('Copy the value', record.value),
             saving('key'), saving('value'), button('Resend…', () => resendOne(topic, record)),
-            record.keySize !== null && record.valueSize !== null
-                && button('Delete this key', () => deleteKey(topic, record, onWritten), '.bad'),
+            attempt('Edit and produce', () => edit(topic, record, onWritten)),
+            record.isDeletable && button('Delete this key', () => deleteKey(topic, record, onWritten), '.bad'),
             actions),
     ];
 }
 
-export const recordHeadings = () => element('div.heading', ['Time', 'Partition:offset', 'Key', 'Value'].map(text => element('span', text)));
+const withDeletion = async (source, record) =>
+    ({ ...record, isDeletable: record.keySize !== null && record.valueSize !== null && await source.isCompacted() });
+
+export const recordHeadings = columns => element('div.heading',
+    ['Time', 'Partition:offset', 'Key'].map(text => element('span', text)),
+    columns ? element('span.cells', columns.map(path => element('span', path))) : element('span', 'Value'));
+
+const cellsOf = (columns, texts, hits) => element('span.cells', texts.map((text, index) => element('span',
+    element('small', columns[index]), text === null ? element('span.muted', '–') : marked(text, hits))));
 
 // The source has the `topic`, the `formats` of key and value, the `listener` for commands, the search's pattern in
-// `hits`, and `onWritten` for a tombstone.
+// `hits`, the `chosen` conditions and fields, their `columns`, `isCompacted`, `onField` for a click on a field, and
+// `onWritten` for a new record.
 export function recordLine(source, listed) {
     const { partition, offset } = listed;
     const body = element('div.stack');
     async function ontoggle({ target }) {
         if (!target.open) return;
         try {
-            const own = link('record', source.topic, 'Link to this record', { partition, offset, ...source.formats });
-            const whole = listed.cut ? await readWhole(source, listed) : listed;
+            const own = link('record', source.topic, 'Link to this record',
+                { partition, offset, ...source.formats, ...source.chosen });
+            const whole = await withDeletion(source, listed.cut ? await readWhole(source, listed) : listed);
             fill(body, element('small', `Time · ${exactTime(listed.timestamp)}`), details(source, whole, own));
         } catch (error) {
             fill(body, note(sentence(error.message)));
@@ -201,23 +247,31 @@ export function recordLine(source, listed) {
             element('span.muted', moment(listed.timestamp)),
             element('span.muted', `${partition}:${offset}`),
             cell('span.series0', 'key'),
-            cell('span', 'value')),
+            listed.fields ? cellsOf(source.columns, listed.fields, source.hits) : cell('span', 'value')),
         body);
 }
 
 export function record({ name: topic, parameters, session }) {
-    const { partition, from } = parameters;
+    const { partition, from, where, fields } = parameters;
+    const [chosen, isCompacted] = [{ where, fields }, compactionOf(topic)];
     const content = card(null, note('Loading…'));
     const form = element('form.row.middle', formatChoices(),
-        link('records', topic, 'Records from here', { start: 'offset', first: parameters.offset ?? from, partition }));
-    const onWritten = written => (location.hash = address('record', topic, { partition, offset: written.offset }));
+        link('records', topic, 'Records from here',
+            { start: 'offset', first: parameters.offset ?? from, partition, ...chosen }));
+    const onWritten = written =>
+        (location.hash = address('record', topic, { partition: written.partition, offset: written.offset }));
     let newest;
     async function show() {
         const formats = formatsOf(Object.fromEntries(new FormData(form)));
-        const source = newest = { topic, formats, listener: session.listeners[0], onWritten };
+        const onField = added => {
+            location.hash = address('records', topic, { ...formats, ...withField(chosen, added) });
+        };
+        const source = { topic, formats, listener: session.listeners[0], chosen, isCompacted, onField, onWritten };
+        newest = source;
         remember(source.formats);
         const finding = Promise.resolve(parameters.offset ?? firstOffset(topic, partition, from));
-        const shown = await finding.then(offset => readWhole(source, { partition, offset })).then(
+        const reading = finding.then(offset => readWhole(source, { partition, offset }));
+        const shown = await reading.then(found => withDeletion(source, found)).then(
             found => [element('h2', `Partition ${partition}, offset ${found.offset} · ${time(found.timestamp)}`),
                 found.offset > +from && note(`This is the next record, because offset ${from} ${GAP}.`),
                 ...details(source, found)],

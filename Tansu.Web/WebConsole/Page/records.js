@@ -1,71 +1,34 @@
-// Browses, searches and follows the records of a topic, and writes one.
-import { change, get, pause } from './api.js';
+// Browses, searches and follows the records of a topic.
+import { get, pause } from './api.js';
 import {
-    agree, ask, button, card, check, choice, element, field, fill, note, problem, reveal, timeField,
+    button, card, check, choice, copyButton, element, field, fill, problem, reveal, timeField,
 } from './elements.js';
-import { counted, exactTime, parseTime, sentence } from './format.js';
+import { FieldNotes, withField } from './fields.js';
+import { consumeCommand, counted, exactTime, parseTime, sentence } from './format.js';
 import { patternOf } from './hits.js';
 import { remember } from './place.js';
-import { PAGE_RECORDS, Reading, readPieces } from './reading.js';
-import { deletedText, formatChoices, formatsOf, GAP, recordHeadings, recordLine } from './record.js';
+import { write } from './produce.js';
+import { isSearch, PAGE_RECORDS, Reading, readPieces } from './reading.js';
+import { compactionOf, deletedText, formatChoices, formatsOf, GAP, recordHeadings, recordLine } from './record.js';
 import { resend } from './resend.js';
 import { saveLines } from './saving.js';
-import { heldBack, pairs, topicHead } from './topics.js';
+import { heldBack, topicHead } from './topics.js';
 
 const STARTS = [['', 'the newest'], ['oldest', 'the oldest'], ['offset', 'an offset'], ['time', 'a time']];
 const TIMES = ['since', 'until'];
 const MAX_FOLLOWED = 500;
 const MAX_MISSING = 3;
 
-// Offers the subjects whose names begin with the topic's, and the one that its settings name.
-async function subjectChoices(topic) {
-    const { subjects, ofTopic } = await get('subjects', { search: `${topic}-`, topic });
-    const names = subjects.map(row => row.subject).filter(name => name.startsWith(`${topic}-`));
-    return ['key', 'value'].map(part => {
-        const usual = ofTopic[part] ?? names.find(name => name === `${topic}-${part}`);
-        const options = [...new Set([usual ?? '', ...names, ''])].map(name => [name, name ? `JSON, by ${name}` : 'plain text']);
-        return options.length > 1 && choice(`Schema of the ${part}`, `${part}Subject`, options);
-    });
-}
-
-function write(topic, onWritten) {
-    const choices = element('div.row', { hidden: true });
-    // Without the registry a record can still be written as text.
-    const loading = subjectChoices(topic).catch(() => []).then(made => {
-        fill(choices, made);
-        choices.hidden = !made.some(Boolean);
-    });
-    const form = ask('Produce a record', [
-        field('Key', { name: 'key', placeholder: 'null' }),
-        field('Value', { name: 'value', rows: 6 }, 'textarea'),
-        check('Tombstone', 'tombstone', 'true'),
-        choices,
-        field('Headers, one per line', { name: 'headers', placeholder: 'source=console' }, 'textarea'),
-        field('Partition', { name: 'partition', type: 'number', min: 0, placeholder: 'by key' }),
-    ], 'Produce', async ({ key, value = null, partition, headers, tombstone }) => {
-        await loading;
-        const [keySubject, valueSubject] = [form.keySubject, form.valueSubject].map(chosen => chosen?.value || undefined);
-        const record = { key: key || null, value, partition, headers: pairs(headers).map(([key, value]) => ({ key, value })) };
-        const produce = () => change('POST', 'records', { topic, keySubject, valueSubject }, record).then(onWritten);
-        if (!tombstone) return produce();
-        agree('Send a tombstone?',
-            [note(`In a compacted topic, this deletes all earlier records with the key ${key}.`)],
-            'Send', () => produce().then(() => form.parentNode.close()));
-        // The form stays open, since the broker may ask for the partition.
-        return false;
-    });
-    form.tombstone.onchange = ({ target }) => {
-        reveal(form.value, !target.checked);
-        form.key.required = target.checked;
-    };
-}
+const textField = (label, name, placeholder = '') => element('label.wide', label,
+    element('input', { name, placeholder, type: 'search', autocapitalize: 'none', spellcheck: false }));
 
 // Makes the form, filled from the address.
 function rangeForm(parameters, onSubmit, ...buttons) {
     const form = element('form.stack.tight',
         element('div.row',
-            element('label.wide', 'Search in key, value and headers',
-                element('input', { name: 'search', type: 'search', autocapitalize: 'none' })),
+            textField('Search in key, value and headers', 'search'),
+            textField('Where', 'where', 'status=FAILED and item.count>2'),
+            textField('Columns', 'fields', 'status,item.count'),
             element('button', 'Show'),
             buttons),
         element('div.row',
@@ -106,7 +69,8 @@ function rangeForm(parameters, onSubmit, ...buttons) {
 }
 
 // Reads the form. Times are milliseconds, so that an address means the same in every time zone.
-const askedBy = form => Object.fromEntries([...new FormData(form)].filter(([, value]) => value !== '')
+const askedBy = form => Object.fromEntries([...new FormData(form)]
+    .filter(([name, value]) => (name === 'search' ? value : value.trim()) !== '')
     .map(([name, value]) => [name, TIMES.includes(name) ? parseTime(value) : value]));
 
 // Finds the ranges to read, which end before the records that open transactions hold back.
@@ -127,10 +91,15 @@ async function rangesOf(topic, { partition, first, last, since, until }, signal)
 // Lists the records that its form asks for. Each job ends the one before.
 class RecordList {
     #job;
+    #asked;
     #query;
+    #source;
     #reading;
     #ranges;
     #awaited = new Map();
+    #hasSchemas;
+    notes = new FieldNotes();
+    headings = element('div');
     lines = element('div');
     failure = problem();
     status = element('span.muted.wide', { role: 'status' });
@@ -140,11 +109,14 @@ class RecordList {
     following = button('Follow', () => (this.isFollowing ? this.#job.abort() : this.#run(signal => this.#follow(signal), true)));
     resending = button('Resend all…', () => this.#resend(), '.small');
     saving = button('Download all…', () => saveLines(this.#selection, this.#query, this.#ranges), '.small');
+    copying = copyButton('Copy the list as a command', () => this.#command, '.small');
+    placement = element('p.banner.warning', { hidden: true });
     held = element('div.stack', { hidden: true });
     missing = element('div.banner.warning', { hidden: true });
 
     constructor(topic, parameters, listener, leaving) {
         this.topic = topic;
+        this.isCompacted = compactionOf(topic);
         this.listener = listener;
         this.form = rangeForm(parameters, () => this.browse(), this.following);
         leaving.addEventListener('abort', () => this.#job.abort());
@@ -161,18 +133,48 @@ class RecordList {
             this.#showHeld(heldBack(ranges, heldBy));
             this.#ranges = ranges;
             if (asked.first) this.#checkStart(+asked.first, ranges);
-            this.#reading = new Reading(this.#query, ranges, !asked.start);
+            this.#reading = new Reading(this.#query, ranges, !asked.start, answer => this.#take(answer));
             await this.#readPage(signal);
         });
     }
 
-    showWritten() {
+    showWritten({ note }) {
+        Object.assign(this.placement, { hidden: !note, textContent: note ? sentence(note) : '' });
         if (!this.isFollowing) this.browse();
     }
 
     get #selection() {
-        const { search } = this.#query;
-        return `all records ${search ? `that contain "${search}" ` : ''}in the list's range, including further pages`;
+        const { search, where } = this.#query;
+        const filters = `${where ? `with ${where} ` : ''}${search ? `that contain "${search}" ` : ''}`;
+        return `all records ${filters}in the list's range, including further pages`;
+    }
+
+    get #command() {
+        const { search, where, fields, partition, first, last, since, until } = this.#asked;
+        const moment = ms => (ms === undefined ? undefined : new Date(ms).toISOString());
+        const range = this.isFollowing
+            ? { from: 'end' }
+            : { from: first ?? moment(since), until: last ? +last + 1 : moment(until) };
+        return consumeCommand(this.listener, this.topic, { partition, ...range, search, where, fields },
+            this.isFollowing && '--follow', this.#hasSchemas && '--readable');
+    }
+
+    // Takes the columns and the notes, which each answer has besides its pieces.
+    #take({ columns, fieldNotes }) {
+        this.#source.columns = columns;
+        fill(this.headings, recordHeadings(columns));
+        this.notes.add(fieldNotes);
+    }
+
+    #addField(added) {
+        for (const [name, value] of Object.entries(withField(this.#query, added))) this.form[name].value = value;
+        this.form.requestSubmit();
+        this.form.scrollIntoView({ block: 'nearest' });
+    }
+
+    #lineOf(record) {
+        this.#hasSchemas ||= 'keySchemaId' in record || 'valueSchemaId' in record;
+        return recordLine(this.#source, record);
     }
 
     #resend() {
@@ -184,7 +186,7 @@ class RecordList {
         for (const { partition, from, to } of ranges) {
             if (from > first) {
                 this.#showMissing(deletedText(partition, first, from));
-            } else if (from < to && !this.#query.search) {
+            } else if (from < to && !isSearch(this.#query)) {
                 this.#awaited.set(partition, first);
             }
         }
@@ -205,16 +207,23 @@ class RecordList {
 
     // Empties the list, and takes what the form asks for.
     #begin() {
-        const { topic, listener } = this;
-        const asked = askedBy(this.form);
+        const { topic, listener, isCompacted } = this;
+        const asked = this.#asked = askedBy(this.form);
+        const chosen = { where: asked.where, fields: asked.fields };
         const formats = formatsOf(asked);
-        this.#query = { topic, search: asked.search, ignoreCase: asked.search && !asked.exact, ...formats };
-        const source = { topic, formats, listener, hits: patternOf(this.#query), onWritten: () => this.showWritten() };
-        this.lineOf = record => recordLine(source, record);
+        this.#query = { topic, search: asked.search, ignoreCase: asked.search && !asked.exact, ...chosen, ...formats };
+        this.#source = {
+            topic, formats, listener, chosen, isCompacted, hits: patternOf(this.#query),
+            onField: added => this.#addField(added),
+            onWritten: written => this.showWritten(written),
+        };
+        this.notes.clear();
+        fill(this.headings, recordHeadings());
         this.#awaited.clear();
         this.missing.replaceChildren();
         this.missing.hidden = true;
         this.#reading = undefined;
+        this.copying.hidden = false;
         this.#showHeld(false);
         this.lines.replaceChildren();
         this.progress.removeAttribute('value');
@@ -248,9 +257,10 @@ class RecordList {
         this.progress.hidden = this.stop.hidden = true;
         this.more.hidden = !reading || reading.isDone;
         this.resending.hidden = this.saving.hidden = !reading || this.lines.childElementCount === 0;
+        this.copying.hidden = !this.#asked;
         this.status.textContent = [
             counted(this.lines.childElementCount, 'record'),
-            reading?.query.search && `${Math.floor(100 * reading.progress)} % searched`,
+            reading && isSearch(reading.query) && `${Math.floor(100 * reading.progress)} % searched`,
             reading?.skipped && `${counted(reading.skipped, 'record')} skipped, in batches too large for the console`,
         ].filter(Boolean).join(' · ');
     }
@@ -262,7 +272,7 @@ class RecordList {
             this.progress.value = reading.progress;
             if (record) {
                 this.#checkGap(record.partition, record.offset);
-                this.lines.append(this.lineOf(record));
+                this.lines.append(this.#lineOf(record));
                 count++;
             }
         }
@@ -273,7 +283,7 @@ class RecordList {
 
     // Reads one piece of each partition in a round, and jumps ahead if producers are faster than that.
     async #follow(signal) {
-        const { partition, search } = this.#begin();
+        const { partition } = this.#begin();
         let { ranges } = await rangesOf(this.topic, { partition }, signal);
         const positions = new Map(ranges.map(range => [range.partition, range.to]));
         for (let missed = 0; !signal.aborted;) {
@@ -285,14 +295,14 @@ class RecordList {
             const now = await rangesOf(this.topic, { partition }, signal);
             ({ ranges } = now);
             this.#showHeld(heldBack(ranges.filter(range => heldAt.get(range.partition) === range.stable), now.heldBy));
-            const window = search ? 5000 : 2 * PAGE_RECORDS;
+            const window = isSearch(this.#query) ? 5000 : 2 * PAGE_RECORDS;
             const positionOf = range => positions.get(range.partition) ?? 0;
             let unread = ranges
                 .map(range => ({ ...range, from: Math.max(positionOf(range), range.from, range.to - window) }))
                 .filter(range => range.from < range.to);
             const fresh = [];
             while (unread.length > 0) {
-                const pieces = await readPieces(this.#query, unread, signal);
+                const pieces = await readPieces(this.#query, unread, signal, answer => this.#take(answer));
                 for (const range of unread.filter(range => pieces.has(range.partition))) {
                     const piece = pieces.get(range.partition);
                     missed += range.from - positionOf(range) + piece.skipped;
@@ -303,7 +313,7 @@ class RecordList {
             }
             fresh.sort((one, other) => one.timestamp - other.timestamp);
             missed += Math.max(0, fresh.length - MAX_FOLLOWED);
-            this.lines.prepend(...fresh.slice(-MAX_FOLLOWED).reverse().map(this.lineOf));
+            this.lines.prepend(...fresh.slice(-MAX_FOLLOWED).reverse().map(record => this.#lineOf(record)));
             while (this.lines.childElementCount > MAX_FOLLOWED) this.lines.lastChild.remove();
         }
     }
@@ -311,21 +321,18 @@ class RecordList {
 
 export function records({ name: topic, parameters, session, signal }) {
     const list = new RecordList(topic, parameters, session.listeners[0], signal);
-    const placement = element('p.banner.warning', { hidden: true });
-    const onWritten = written => {
-        Object.assign(placement, { hidden: !written.note, textContent: written.note ? sentence(written.note) : '' });
-        list.showWritten();
-    };
     list.browse();
     return [
         topicHead(topic, 'records',
-            button('Produce a record', () => write(topic, onWritten), '.primary')),
-        placement,
+            button('Produce a record', () => write(topic, written => list.showWritten(written)), '.primary')),
+        list.placement,
         list.form,
         list.failure,
         list.held,
         list.missing,
-        card(null, element('div.row.middle', list.status, list.progress, list.stop, list.saving, list.resending),
-            element('div', recordHeadings(), list.lines), list.more),
+        list.notes.banner,
+        card(null,
+            element('div.row.middle', list.status, list.progress, list.stop, list.copying, list.saving, list.resending),
+            element('div', list.headings, list.lines), list.more),
     ];
 }

@@ -39,10 +39,12 @@ internal static class FieldFormats
 {
     private const int UuidBytes = 16;
 
-    /// <summary>Reads the format that a parameter names. Without it, <c>decode</c> chooses.</summary>
+    /// <summary>Reads the format that a parameter names. Without it, other parameters choose.</summary>
     public static FieldFormat Parse(HttpRequest request, string parameter) => request.Parameter(parameter) switch
     {
-        null => request.Parameter("decode") == "true" ? FieldFormat.Auto : FieldFormat.Raw,
+        null => request.Parameter("decode") == "true" || ScanFields.AreAskedBy(request)
+            ? FieldFormat.Auto
+            : FieldFormat.Raw,
         "json" => FieldFormat.Raw,
         "schema" => FieldFormat.Schema,
         "text" => FieldFormat.Text,

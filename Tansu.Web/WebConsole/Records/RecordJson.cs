@@ -7,17 +7,16 @@ using Tansu.Tool.Terminal;
 namespace Tansu.Web.WebConsole;
 
 /// <summary>Writes records for the console's API, each cut to a size.</summary>
-/// <param name="json">Gets an object for each record.</param>
+/// <param name="json">Gets the properties of each record.</param>
 /// <param name="shownBytes">The most bytes of a record's key, value and headers together.</param>
 internal sealed class RecordJson(Utf8JsonWriter json, int shownBytes)
 {
     private const int MaxHeaders = 100;
 
-    /// <summary>Writes a record with its key and value as they are shown.</summary>
+    /// <summary>Writes a record's properties, with its key and value as they are shown.</summary>
     public void Write(in Record record, ShownField key, ShownField value)
     {
         var leftBytes = shownBytes;
-        json.WriteStartObject();
         json.WriteNumber("offset", record.Offset);
         json.WriteNumber("timestamp", record.TimestampMs);
         json.WriteNumberOrNull("keySize", record.Key?.Length);
@@ -41,7 +40,6 @@ internal sealed class RecordJson(Utf8JsonWriter json, int shownBytes)
 
         json.WriteEndArray();
         json.WriteBoolean("cut", leftBytes < 0 || record.Headers.Count > MaxHeaders);
-        json.WriteEndObject();
     }
 
     private void WriteField(string name, ShownField field, ref int leftBytes)

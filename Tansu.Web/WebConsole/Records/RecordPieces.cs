@@ -43,20 +43,22 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
         var range = RangeFrom("from") with { To = request.Number("to", 0, long.MaxValue, long.MaxValue) };
         var source = new TopicPartition(_topic, range.Partition);
         var isStored = request.Parameter("stored") == "true";
-        var limits = new ScanLimits(maxBytes, PieceBytes, isStored ? PieceBytes / 2 : PieceAnswerBytes);
+        var isDownload = isStored || request.Parameter("csv") == "true";
+        var limits = new ScanLimits(maxBytes, PieceBytes, isDownload ? PieceBytes / 2 : PieceAnswerBytes);
         var scan = new RecordScan(request, answer.Json, schemas, limits)
         {
             OnMatch = isStored ? (record, _) => RecordPrinter.WriteJson(answer.Json, source, record) : null,
         };
         using var reply = await FetchAsync(client, [range], PieceBytes, PieceBytes, cancellationToken);
         await scan.WriteAsync(range, PartitionsOf(reply.Message)[0], cancellationToken);
+        scan.Fields.WriteSummary();
     }
 
     /// <summary>Reads pieces of as many partitions as fit, and leaves the others out.</summary>
     public async Task ReadManyAsync(KafkaClient client, CancellationToken cancellationToken)
     {
         // A search has all records to go through, so it gains nothing from a few records of each partition.
-        var isSearch = request.Parameter("search") is { Length: > 0 };
+        var isSearch = request.Parameter("search") is { Length: > 0 } || request.Parameter("where") is { Length: > 0 };
         var allBytes = isSearch ? PieceBytes : Math.Clamp(maxBytes / 2, PieceBytes, AllPiecesBytes);
         var scan = new RecordScan(request, answer.Json, schemas, new(maxBytes, allBytes, allBytes / 4));
         var unread = ParseRanges(request.Required("ranges"));
@@ -87,6 +89,7 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
         }
 
         answer.Json.WriteEndArray();
+        scan.Fields.WriteSummary();
     }
 
     /// <summary>Copies the matches in a piece of one partition, and returns the offset at which to continue.</summary>

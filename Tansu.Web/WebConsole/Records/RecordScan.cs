@@ -15,7 +15,7 @@ namespace Tansu.Web.WebConsole;
 internal readonly record struct ScanLimits(int BatchBytes, int ScannedBytes, int AnswerBytes);
 
 /// <summary>Goes through the fetched batches of one request, and writes the records that match its search.</summary>
-/// <param name="request">The text to search for, and the formats of keys and values.</param>
+/// <param name="request">The text to search for, the fields, and the formats of keys and values.</param>
 /// <param name="json">Gets the records, and the offset at which to go on.</param>
 /// <param name="schemas">The schemas of keys and values.</param>
 /// <param name="limits">The limits for all partitions together.</param>
@@ -41,9 +41,14 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
             ? new(search, ignoresCase: request.Parameter("ignoreCase") == "true")
             : throw new FormatException($"search must be at most {MaxSearchBytes} bytes");
 
-    private readonly ShownFields? _decoder =
-        schemas.IsInUse ? new(schemas, request.Required("topic"), limits.BatchBytes, IsReadable(request)) : null;
+    private readonly ShownFields? _decoder = schemas.IsInUse
+        ? new(schemas, request.Required("topic"), limits.BatchBytes, IsReadable(request))
+        {
+            HasAllFields = ScanFields.AreAskedBy(request),
+        }
+        : null;
 
+    private TopicPartition _source = new(request.Required("topic"), 0);
     private long _scannedBytes;
     private long _passedBytes;
     private bool _hasScanned;
@@ -51,6 +56,9 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
     private long _to;
     private long _recordsLeft;
     private long _skipped;
+
+    /// <summary>The conditions and columns.</summary>
+    public ScanFields Fields { get; } = new(request, json, limits.BatchBytes);
 
     /// <summary>Gets each match as it is stored, in place of the JSON. The bytes are valid during the call.</summary>
     public Action<Record, CompressionCodec>? OnMatch { get; init; }
@@ -82,6 +90,7 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
         RecordRange range, FetchResponse.PartitionData data, long maxMatches, CancellationToken cancellationToken)
     {
         (_next, _to, _recordsLeft, _skipped) = (range.From, range.To, maxMatches, 0);
+        _source = new(_source.Topic, range.Partition);
         Scan(data);
         while (_decoder?.Awaited is { } lookup)
         {
@@ -160,19 +169,27 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
         }
 
         _hasScanned = true;
-        if (!Matches(record with { Key = key.Bytes, Value = value.Bytes }))
+        var shown = record with { Key = key.Bytes, Value = value.Bytes };
+        if (!Matches(shown))
         {
             return true;
         }
 
         _recordsLeft--;
-        if (OnMatch is null)
+        if (OnMatch is not null)
         {
-            _writer.Write(record, key, value);
+            OnMatch(record, codec);
+        }
+        else if (Fields.IsCsv)
+        {
+            Fields.WriteCsv(_source, shown);
         }
         else
         {
-            OnMatch(record, codec);
+            json.WriteStartObject();
+            _writer.Write(record, key, value);
+            Fields.WriteCells(_source, shown);
+            json.WriteEndObject();
         }
 
         return true;
@@ -202,7 +219,7 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
             _scannedBytes += BytesOf(header.Key) + BytesOf(header.Value);
         }
 
-        return _search.Matches(shown);
+        return (Fields.Query.IsIdle || Fields.Query.Accepts(_source, shown)) && _search.Matches(shown);
 
         static int BytesOf(ReadOnlyMemory<byte>? field) => field.GetValueOrDefault().Length + 1;
     }

@@ -29,18 +29,20 @@ internal sealed class RecordWriting(
         var topic = request.Required("topic");
         var record = new ParsedRecord();
         new RecordJsonReader(new RecordTimes(isRaw: true, static _ => { })).Read(request.Body, record);
-        async Task<ReadOnlyMemory<byte>?> EncodeAsync(string parameter, ReadOnlyMemory<byte>? field, bool isKey)
+        async Task<ReadOnlyMemory<byte>?> EncodeAsync(string part, ReadOnlyMemory<byte>? field)
         {
-            if (field is not { } text || request.Parameter(parameter) is not { } subject)
+            var subject = request.Parameter(part + "Subject");
+            var id = (int)request.Number(part + "SchemaId", 1, int.MaxValue, fallback: 0);
+            if (field is not { } text || (subject is null && id == 0))
             {
                 return field;
             }
 
-            return await schemas.EncodeAsync(subject, text, isFramed: schemas.UnframedSubjectOf(topic, isKey) is null);
+            return await schemas.EncodeAsync(topic, isKey: part == "key", subject, id, text);
         }
 
-        record.Key = await EncodeAsync("keySubject", record.Key, isKey: true);
-        record.Value = await EncodeAsync("valueSubject", record.Value, isKey: false);
+        record.Key = await EncodeAsync("key", record.Key);
+        record.Value = await EncodeAsync("value", record.Value);
         var (partition, note, _) = await PlaceAsync(topic, record, cancellationToken);
         var timestampMs = record.TimestampMs != ParsedRecord.NotGiven
             ? record.TimestampMs

@@ -29,6 +29,9 @@ internal sealed class ShownFields(ConsoleSchemas schemas, string topic, int maxB
     private readonly HashSet<Guid> _held = [];
     private long _spentBytes;
 
+    /// <summary>Whether the JSON is that of <see cref="Schema.DecodeAllFields"/>.</summary>
+    public bool HasAllFields { get; init; }
+
     /// <summary>The lookup that has to end before <see cref="TryDecode"/> can go on.</summary>
     public Task? Awaited { get; set; }
 
@@ -89,7 +92,7 @@ internal sealed class ShownFields(ConsoleSchemas schemas, string topic, int maxB
             // Escaping a string takes six times its length.
             var bytes = MemoryCost.OfReading(found.Schema, framing.Datum, framing.IsFramed) + (6L * payload.Length);
             Workspace.Use(bytes, "The record");
-            framing.Decode(found.Schema, buffer, isReadable);
+            framing.Decode(found.Schema, buffer, isReadable, HasAllFields);
             return new ShownField(buffer.ToArray(), found.Id);
         }
         catch (Exception failure) when (failure is SchemaException or ConsoleException or WorkTooLargeException)

@@ -105,6 +105,14 @@ let tests =
 
         testCase "resends past rejected records, deletes keys, and marks and downloads hits" (onDirectory "remedies")
 
+        testCase "filters by fields, shows them as columns, downloads CSV, and edits records"
+        <| fun () ->
+            use broker =
+                new FlaggedBroker(ConsoleSchemas.withRegistry @ [ "--group-initial-rebalance-delay-ms"; "0" ])
+
+            ConsoleSchemas.registerOrders broker
+            play "fields" ignore broker
+
         testCase "sorts topics and groups by their last use, and deletes several" (onDirectory "cleanup")
 
         testCase "asks for a login that outlasts a reload, and edits users, ACLs and quotas"

@@ -144,6 +144,9 @@ let private consuming format isJson nullValue : ConsumeTask = {
     ShowsDetails = false
     OnlyKey = null
     Search = null
+    Conditions = [||]
+    Columns = [||]
+    IsCsv = false
 }
 
 let private producing: ProduceTask = {

@@ -1,0 +1,106 @@
+using Tansu.Client;
+using Tansu.Codec.Records;
+using Tansu.CommandLine;
+
+namespace Tansu.Tool.Records;
+
+/// <summary>A remark on a condition or column that no scanned record has fitted.</summary>
+/// <param name="Subject">The condition or column.</param>
+/// <param name="IsFound">Whether some record has had the field.</param>
+/// <param name="Text">The remark, which may contain a client's text.</param>
+internal sealed record FieldNote(string Subject, bool IsFound, string Text);
+
+/// <summary>Filters decoded records by their fields, for the tool and the console, and notes missing fields.</summary>
+internal sealed class FieldQuery
+{
+    private readonly FieldTest[] _tests;
+    private readonly RecordField[] _columns;
+    private readonly RecordField[] _fields;
+    private readonly KnownPaths _known = new();
+    private bool _lacksFields;
+
+    /// <summary>Creates the query of `--where`, `--fields` and `--csv`.</summary>
+    public FieldQuery(FieldCondition[] conditions, FieldPath[] columns, bool isCsv)
+    {
+        _tests = Array.ConvertAll(conditions, static condition => new FieldTest(condition));
+        _columns = Array.ConvertAll(columns, static path => new RecordField(path));
+        Row = new(isCsv && columns.Length == 0
+            ? [new("topic"), new("partition"), new("offset"), new("timestamp"), new("key"), new("value")]
+            : _columns);
+        _fields = [.. Array.ConvertAll(_tests, static test => test.Field), .. _columns];
+        _lacksFields = _fields.Length > 0;
+        RecordField[] all = [.. _fields, .. Row.Columns];
+        ReadsKeys = Array.Exists(all, static field => field.Part == RecordPart.Key);
+        ReadsValues = Array.Exists(all, static field => field.ReadsValues);
+    }
+
+    /// <summary>Formats the columns.</summary>
+    public FieldRow Row { get; }
+
+    public bool ReadsKeys { get; }
+
+    public bool ReadsValues { get; }
+
+    /// <summary>Whether any record has been tested.</summary>
+    public bool HasScanned { get; private set; }
+
+    /// <summary>Whether <see cref="Accepts"/> has nothing to test or to learn.</summary>
+    public bool IsIdle => _tests.Length == 0 && !_lacksFields;
+
+    /// <summary>Whether a record meets all conditions.</summary>
+    public bool Accepts(TopicPartition source, in Record decoded)
+    {
+        var holds = true;
+        foreach (var test in _tests)
+        {
+            // Test even a rejected record, or a later condition's field would count as missing.
+            if (holds || !test.IsSettled)
+            {
+                holds &= test.Holds(source, decoded);
+            }
+        }
+
+        HasScanned = true;
+        if (_lacksFields)
+        {
+            Learn(source, decoded);
+        }
+
+        return holds;
+    }
+
+    /// <summary>The remarks on the records so far.</summary>
+    public List<FieldNote> Notes()
+    {
+        var notes = new List<FieldNote>();
+        foreach (var field in _fields.Where(one => HasScanned && !one.IsFound))
+        {
+            var subject = Array.Find(_tests, test => test.Field == field)?.Text ?? field.Text;
+            notes.Add(new(subject, IsFound: false, _known.Explain(field.Text)));
+        }
+
+        foreach (var test in _tests.Where(static one => one.Mismatch is not null))
+        {
+            notes.Add(new(test.Text, IsFound: true, test.Mismatch!));
+        }
+
+        return notes;
+    }
+
+    private void Learn(TopicPartition source, in Record decoded)
+    {
+        foreach (var column in _columns)
+        {
+            if (!column.IsFound)
+            {
+                column.Visit(source, decoded, static (_, _) => true);
+            }
+        }
+
+        _lacksFields = Array.Exists(_fields, static field => !field.IsFound);
+        if (_lacksFields)
+        {
+            _known.Sample(decoded);
+        }
+    }
+}
