@@ -89,7 +89,7 @@ internal static class ReadmeBenchmark
         ];
         KafkaBenchmark.Sync();
         Place("Performance and cost");
-        Console.WriteLine("| Store | Produce p50, p99 |\n|---|---|");
+        Console.WriteLine("| Store | Produce p50, ms | Produce p99, ms |\n|---|---|---|");
         foreach (var (name, flags) in stores)
         {
             using var broker = await OtherProcess.BrokerAsync(flags[0], flags[1..]);
@@ -98,7 +98,7 @@ internal static class ReadmeBenchmark
             client.Run(duration / stores.Length, times);
             times.Sort();
             Console.WriteLine(topic.EndOffsets()[0] == times.Count
-                ? $"| {name} | {Rounded(Medians.Of(times))}, {Rounded(Medians.At(times, 0.99))} ms |"
+                ? $"| {name} | {Rounded(Medians.Of(times))} | {Rounded(Medians.At(times, 0.99))} |"
                 : throw new InvalidOperationException("the broker does not have the records that were sent"));
         }
 
