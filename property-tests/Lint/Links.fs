@@ -76,8 +76,15 @@ let tests =
         testCase "of the index reach every page of the manual"
         <| fun () ->
             let listed = linksOf "docs/README.md" |> List.map fst
-            let pages = filesLike @"^docs/(getting-started|guides|operations|reference)/.*\.md$"
+            let pages = filesLike @"^docs/(?!internals/|decisions/).*/.*\.md$"
             Expect.equal (List.except listed pages) [] "pages that are not listed"
+
+        testCase "of the decisions' index reach every decision"
+        <| fun () ->
+            let listed = linksOf "docs/decisions/README.md" |> List.map fst
+            let decisions = filesLike @"^docs/decisions/\d.*\.md$"
+            Expect.isNonEmpty decisions "decisions"
+            Expect.equal (List.except listed decisions) [] "decisions that are not listed"
 
         testCase "of the README reach a heading for each common task"
         <| fun () ->

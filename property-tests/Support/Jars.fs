@@ -1,4 +1,4 @@
-/// Third-party Java programs, which the tests do not install. CONTRIBUTING.md describes their folder.
+/// Third-party Java programs, which the tests do not install. See docs/contributing/optional-tests.md#jars.
 module Tansu.PropertyTests.Jars
 
 open System.IO
@@ -13,7 +13,7 @@ let tryFolder (name: string) =
 /// Returns the path of a folder in TEST_JARS and installs Java, or skips the calling test.
 let folder (name: string) =
     match tryFolder name with
-    | None -> skiptest $"set TEST_JARS to a folder with {name} (see \"Skipped tests\" in CONTRIBUTING.md)"
+    | None -> skiptest $"set TEST_JARS to a folder with {name} (see docs/contributing/optional-tests.md)"
     | Some path ->
         Machine.need "java"
         path

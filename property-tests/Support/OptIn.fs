@@ -15,7 +15,7 @@ let tryValue (variable: string) =
 let require (variable: string) =
     match tryValue variable with
     | Some value -> value
-    | None -> skiptest $"set {variable} to run it (see \"Skipped tests\" in CONTRIBUTING.md)"
+    | None -> skiptest $"set {variable} to run it (see docs/contributing/optional-tests.md)"
 
 /// Lists the part that another test omits without a variable as skipped. With the variable, adds no test.
 let omittedWithout (variable: string) (name: string) =

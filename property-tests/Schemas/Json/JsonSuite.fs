@@ -1,4 +1,5 @@
-/// Runs the public JSON Schema Test Suite, whose files are outside the repository (see CONTRIBUTING.md).
+/// Runs the public JSON Schema Test Suite, whose files are outside the repository.
+/// See docs/contributing/optional-tests.md.
 module Tansu.PropertyTests.Schemas.JsonSuite
 
 open System
