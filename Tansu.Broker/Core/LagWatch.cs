@@ -207,7 +207,9 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
             one.Rank = rank;
             one.HasRecords = hasRecords;
             one.Due = hasRecords ? one.Due : null;
-            one.Unread = isRunning ? Expiry.observe(offset, commitMs, SightOf(one, nowMs), one.Unread) : null;
+            one.Unread = isRunning && group is not null
+                ? Expiry.observe(group, offset, commitMs, SightOf(one, nowMs), one.Unread)
+                : null;
             one.IsKept = _positions.TryKeep((groupId, key), one, rank, nowMs);
             watched.Add(one);
         }
@@ -246,13 +248,19 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
             var lagMs = one.HasRecords ? TimeLag.lagMs(sight, one.Position) : 0;
             var isStalled = runs is not null && Stall.isStalled(nowMs, runs, isBusy, one.Topic.Name, one.Position);
             var expired = group is null || one.Unread is null ? 0 : Expiry.count(group, lagMs, sight, one.Unread);
+            var isReported = expired > 0
+                && runs!.Reads.Value(one.Topic.Name)
+                && Expiry.isReported(RetentionMsOf(one.Topic), one.Unread!);
             return new(one.Topic, one.Key.Partition, lagMs, isStalled)
             {
-                ExpiredRecords = expired > 0 && runs!.Reads.Value(one.Topic.Name) ? expired : 0,
+                ExpiredRecords = isReported ? expired : 0,
                 IsUndecided = one is { IsKept: true, HasRecords: true }
                     && TimeLag.isUndecided(one.CanStall, isNewRun, sight, one.Position),
             };
         }
+
+        long RetentionMsOf(Topic topic) =>
+            CleanupModule.ofConfigs(Catalog.configsOf(cluster.Catalog, topic)).RetentionMs;
     }
 
     /// <summary>Takes the next searches that are still needed. Positions in the same chunk share one.</summary>

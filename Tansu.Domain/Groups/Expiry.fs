@@ -11,6 +11,10 @@ type ExpiryPosition = {
     CommitMs: int64
     /// The partition's log start offset then.
     LogStartOffset: int64
+    /// The partition's log start offset in the latest sample.
+    LatestStartOffset: int64
+    /// Whether unread offsets were deleted after running members had stayed at this offset for `Stall.AfterMs`.
+    WasStuck: bool
     /// Whether the partition has had transactional producers since then.
     HasTransactions: bool
 }
@@ -27,21 +31,47 @@ module Expiry =
     [<Literal>]
     let private ForgottenMarkers = 16L
 
+    /// A retention up to this long may delete all unread records before the broker finds the group stuck.
+    [<Literal>]
+    let private ShortRetentionMs = 600_000L
+
     /// Adds a sample of a committed offset.
-    let observe (committed: int64) (commitMs: int64) (sight: PartitionSight) (known: ExpiryPosition | null) =
+    let observe
+        (group: Group)
+        (committed: int64)
+        (commitMs: int64)
+        (sight: PartitionSight)
+        (known: ExpiryPosition | null)
+        =
         let hasTransactions = sight.Seen.Transactors > 0
+        let start = sight.Partition.LogStartOffset
 
         match known with
         | NonNull known when known.Committed = committed ->
-            if hasTransactions && not known.HasTransactions then
-                { known with ExpiryPosition.HasTransactions = true }
-            else
+            let isOvertaken =
+                start > max committed known.LatestStartOffset
+                && not group.Members.IsEmpty
+                && sight.NowMs - max known.SinceMs group.EmptySinceMs >= Stall.AfterMs
+
+            if
+                start = known.LatestStartOffset
+                && (known.HasTransactions || not hasTransactions)
+            then
                 known
+            else
+                {
+                    known with
+                        ExpiryPosition.LatestStartOffset = start
+                        WasStuck = known.WasStuck || isOvertaken
+                        HasTransactions = known.HasTransactions || hasTransactions
+                }
         | _ -> {
             ExpiryPosition.Committed = committed
             SinceMs = sight.NowMs
             CommitMs = commitMs
-            LogStartOffset = sight.Partition.LogStartOffset
+            LogStartOffset = start
+            LatestStartOffset = start
+            WasStuck = false
             HasTransactions = hasTransactions
           }
 
@@ -72,3 +102,8 @@ module Expiry =
             deleted
         else
             0L
+
+    /// Whether the counted offsets are worth a report. An operator who empties a topic deletes the backlog of a healthy
+    /// group too, which then commits nothing until a record arrives.
+    let isReported (retentionMs: int64) (position: ExpiryPosition) =
+        position.WasStuck || (retentionMs >= 0L && retentionMs <= ShortRetentionMs)

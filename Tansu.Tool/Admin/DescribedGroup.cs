@@ -209,7 +209,8 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
         if (Array.FindAll(offsets, static one => one.ExpiredRecords > 0) is [_, ..] losing && !output.IsJson)
         {
             var places = Array.ConvertAll(losing, static one => $"{one.Partition.Topic}:{one.Partition.Partition}");
-            output.Notice($"group {Id}: {Text(losing.Sum(static one => one.ExpiredRecords))} records expired unread in "
+            var count = losing.Sum(static one => one.ExpiredRecords);
+            output.Notice($"group {Id}: {Text(count)} record{(count == 1 ? "" : "s")} expired unread in "
                 + $"{Listed(places)}. Check its consumers, and raise the topic's retention to keep the rest");
         }
     }

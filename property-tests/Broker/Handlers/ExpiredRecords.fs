@@ -74,11 +74,14 @@ type private Scene(rig: Rig, node: Node) =
             Expect.equal (if found.Success then int found.Groups[1].Value else 0) expected what
         }
 
-let private sceneTest name (body: Scene -> Threading.Tasks.Task<unit>) =
+let private sceneTest name (retentionMs: int) (body: Scene -> Threading.Tasks.Task<unit>) =
     rigTest name (fun rig ->
         task {
             let! node = rig.Start(skew = TimeSpan.Zero)
-            let! _ = create node "t" 1
+
+            let! _ =
+                node.Do(fun desk -> desk.Create("t", 1, [ "retention.ms", string retentionMs ]))
+
             do! body (Scene(rig, node))
         })
 
@@ -127,6 +130,29 @@ let private starting (scene: Scene) =
         do! scene.After(1, 85, "stuck since its start")
     }
 
+let private emptied (expected: int) (scene: Scene) =
+    task {
+        do! scene.Write 50
+        do! scene.Join()
+        do! scene.Commit 5L
+        do! scene.After(10, 0, "reading")
+        do! scene.DeleteBefore 50L
+        do! scene.After(120, expected, "running")
+    }
+
+let private emptiedWhileStopped (scene: Scene) =
+    task {
+        do! scene.Write 50
+        do! scene.Join()
+        do! scene.Commit 5L
+        do! scene.After(100, 0, "stuck")
+        do! scene.Leave()
+        do! scene.DeleteBefore 50L
+        do! scene.After(10, 0, "stopped")
+        do! scene.Join()
+        do! scene.After(120, 0, "restarted")
+    }
+
 let private beforeMarker (scene: Scene) =
     task {
         let producer = Transactor("a", false)
@@ -146,9 +172,14 @@ let private beforeMarker (scene: Scene) =
     }
 
 let tests =
+    let short, long = 600_000, 604_800_000
+
     testList "records that expire unread" [
-        sceneTest "are counted for a stuck consumer" stuck
-        sceneTest "are not blamed on a consumer that commits once a minute" committingRarely
-        sceneTest "are not blamed on a new consumer" starting
-        sceneTest "are not assumed for a transaction marker" beforeMarker
+        sceneTest "are counted for a stuck consumer" long stuck
+        sceneTest "are not blamed on a consumer that commits once a minute" short committingRarely
+        sceneTest "are not blamed on a new consumer" short starting
+        sceneTest "are not assumed for a transaction marker" short beforeMarker
+        sceneTest "are counted if a short retention deletes them all at once" short (emptied 45)
+        sceneTest "are not reported if an operator empties the topic" long (emptied 0)
+        sceneTest "are not reported if an operator empties the topic of a stopped group" long emptiedWhileStopped
     ]
