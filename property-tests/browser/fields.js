@@ -37,7 +37,14 @@ async function filtering(user, producer) {
     await see(/^10 records$/);
     await openFirst(user);
     assert.equal(await page.getByRole('button', { name: 'Delete this key' }).count(), 0);
-    await page.getByText('"FAILED"', { exact: true }).click();
+    const status = page.getByText('"FAILED"', { exact: true });
+    await status.dblclick();
+    assert.equal(await page.evaluate(() => getSelection().toString()), 'FAILED');
+    await page.evaluate(() => new Promise(resolve => setTimeout(resolve, 400)));
+    assert.equal(await page.locator('dialog[open]').count(), 0);
+    await page.evaluate(() => getSelection().removeAllRanges());
+    await status.click();
+    await page.locator('dialog[open]').waitFor();
     await check(user, 'field');
     await press('Filter');
     await see('4 records · 100 % searched');

@@ -5,6 +5,8 @@ import { sentence } from './format.js';
 // A path that begins with one of these may mean a part of the record, not a field of its value.
 const PARTS = ['key', 'value', 'header', 'headers', 'topic', 'partition', 'offset', 'timestamp'];
 
+const DOUBLE_CLICK_MS = 300;
+
 const nameOf = (name, plain = /^[\p{L}\p{N}_@-]+$/u) => (plain.test(name) ? name : JSON.stringify(name));
 
 // Writes a path as --where and --fields read it. Its steps are names, and numbers for the elements of arrays.
@@ -42,7 +44,8 @@ export function clickable(onField, part, steps, literal, ...children) {
         role: 'button',
         tabIndex: 0,
         title: 'Filter by this field, or add it as a column',
-        onclick: () => getSelection().isCollapsed && open(),
+        // Waits for a second click, which selects the text.
+        onclick: ({ detail }) => detail < 2 && setTimeout(() => getSelection().isCollapsed && open(), DOUBLE_CLICK_MS),
         onkeydown(event) {
             if (event.key !== 'Enter' && event.key !== ' ') return;
             event.preventDefault();

@@ -169,7 +169,7 @@ const resendOne = (topic, { partition, offset }) => resend('Resend a record',
 // Takes the key's stored bytes and partition, since the page may show it decoded, and producers differ in their hashes.
 const deleteKey = (topic, { partition, offset, headers }, onWritten) => agree('Delete this key?', [
     note(`Sends a tombstone with the key of offset ${offset} to partition ${partition}. `,
-        'Compaction then deletes all earlier records with that key.'),
+        'In a compacted topic, this deletes all earlier records with that key.'),
 ], 'Send tombstone', async () => {
     const key = await (await get('download', { topic, partition, offset, part: 'key' })).arrayBuffer();
     const keyBase64 = btoa(Array.from(new Uint8Array(key), byte => String.fromCharCode(byte)).join(''));
@@ -177,12 +177,12 @@ const deleteKey = (topic, { partition, offset, headers }, onWritten) => agree('D
     onWritten(await change('POST', 'records', { topic }, { keyBase64, value: null, partition, headers: ofSchema }));
 });
 
-// Makes a function that tells whether a topic is compacted. It asks once, and says no to a user who may not know.
+// Makes a function that tells whether a topic is compacted. It asks once, and says yes to a user who may not know.
 export function compactionOf(topic) {
     let asking;
     return () => (asking ??= get('configs', { topic }).then(
         ({ configs }) => configs.some(({ name, value }) => name === 'cleanup.policy' && value.includes('compact')),
-        () => false));
+        () => true));
 }
 
 function details(source, record, ...actions) {
