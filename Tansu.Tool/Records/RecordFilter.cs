@@ -14,7 +14,6 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
 {
     private readonly byte[]? _key = task.OnlyKey is null ? null : Encoding.UTF8.GetBytes(task.OnlyKey);
     private readonly TextSearch? _search = task.Search is null ? null : new(task.Search, ignoresCase: true);
-    private readonly RecordDecoder? _ofPrinted = task.Decodes ? decoder : null;
     private readonly HashSet<string> _noted = [];
 
     /// <summary>The conditions and columns.</summary>
@@ -31,6 +30,7 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
         : new(registry, new(client), task.IsReadable, errors)
         {
             DecodesKeys = task.Decodes || QueryOf(task).ReadsKeys,
+            RequiresKeySchemas = task.Decodes || new FieldQuery(task.Conditions, [], isCsv: false).ReadsKeys,
             DecodesValues = task.Decodes || QueryOf(task).ReadsValues,
         };
 
@@ -47,7 +47,7 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
             return true;
         }
 
-        var decodedKey = _ofPrinted?.Decode(partition, record, isKey: true);
+        var decodedKey = AsPrinted(partition, record, isKey: true);
         var key = decodedKey ?? record.Key;
         if (_key is not null && !IsKey(key) && !IsKey(decodedKey?.Trim((byte)'"')))
         {
@@ -55,7 +55,7 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
         }
 
         return _search is null || _search.Matches(
-            record with { Key = key, Value = _ofPrinted?.Decode(partition, record, isKey: false) ?? record.Value });
+            record with { Key = key, Value = AsPrinted(partition, record, isKey: false) ?? record.Value });
     }
 
     /// <summary>Decodes a record for its fields. The result is valid until the decoder is used again.</summary>
@@ -75,6 +75,12 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
     }
 
     private static FieldQuery QueryOf(ConsumeTask task) => new(task.Conditions, task.Columns, task.IsCsv);
+
+    // Columns are always decoded.
+    private ReadOnlyMemory<byte>? AsPrinted(TopicPartition partition, in Record record, bool isKey) =>
+        Fields.Row.Columns.Length > 0 ? decoder?.Decode(partition, record, isKey, hasAllFields: true)
+        : task.Decodes ? decoder?.Decode(partition, record, isKey)
+        : null;
 
     private bool IsKey(ReadOnlyMemory<byte>? key) => key is { } bytes && bytes.Span.SequenceEqual(_key);
 }

@@ -29,6 +29,9 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     private readonly ArrayBufferWriter<byte> _value = new();
     private long _cachedBytes;
 
+    /// <summary>The reason why the registry is no longer asked for the schemas of keys.</summary>
+    private string? _keyFailure;
+
     /// <summary>The topic whose subjects were last looked up, which saves two lookups for each record.</summary>
     private string? _topic;
 
@@ -40,6 +43,9 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
 
     /// <summary>The same for values.</summary>
     public bool DecodesValues { get; init; } = true;
+
+    /// <summary>Whether keys need the registry. An 8-byte number can look like a key with a schema's id.</summary>
+    public bool RequiresKeySchemas { get; init; } = true;
 
     /// <summary>A schema that the record needs and that has not been fetched; null for none.</summary>
     public NamedSchema? Missing(string topic, in Record record) =>
@@ -64,20 +70,16 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
             _cachedBytes = 0;
         }
 
-        // Small binary numbers look like the id 0, which no registry gives.
-        var found = name.Guid is { } guid ? await registry.SchemaAsync(guid, cancellationToken)
-            : id > 0 ? await registry.SchemaAsync(id, _subjects[new(name.Topic, name.IsKey)].Name, cancellationToken)
-            : null;
-        var shown = name.Guid is null ? $"schema {id}" : $"schema {name.Guid}";
+        var isOptional = name.IsKey && !RequiresKeySchemas;
         try
         {
-            _schemas[name] = found is null
-                ? (null, $"the registry has no {shown}")
-                : (await ParseAsync(found, cancellationToken), null);
+            _schemas[name] = isOptional && _keyFailure is not null
+                ? (null, _keyFailure)
+                : await FindAsync(name, id, cancellationToken);
         }
-        catch (SchemaException invalid)
+        catch (KafkaClientException failure) when (isOptional)
         {
-            _schemas[name] = (null, $"{shown} is invalid: {invalid.Message}");
+            _schemas[name] = (null, _keyFailure = failure.Message);
         }
 
         _cachedBytes += 1024 + (_schemas[name].Schema?.HeapBytes ?? 0);
@@ -126,6 +128,26 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         }
 
         return null;
+    }
+
+    private async Task<(Schema? Schema, string? Problem)> FindAsync(
+        NamedSchema name, int id, CancellationToken cancellationToken)
+    {
+        // Small binary numbers look like the id 0, which no registry gives.
+        var found = name.Guid is { } guid ? await registry.SchemaAsync(guid, cancellationToken)
+            : id > 0 ? await registry.SchemaAsync(id, _subjects[new(name.Topic, name.IsKey)].Name, cancellationToken)
+            : null;
+        var shown = name.Guid is null ? $"schema {id}" : $"schema {name.Guid}";
+        try
+        {
+            return found is null
+                ? (null, $"the registry has no {shown}")
+                : (await ParseAsync(found, cancellationToken), null);
+        }
+        catch (SchemaException invalid)
+        {
+            return (null, $"{shown} is invalid: {invalid.Message}");
+        }
     }
 
     /// <summary>Replaces the buffer's content by the datum's JSON. Returns null, or the reason why it cannot.</summary>

@@ -89,7 +89,8 @@ internal sealed class FieldRow
         _isNull = _values == 0 && isJson && value.SequenceEqual("null"u8);
         _cell.Write(_values++ == 0 ? [] : ", "u8);
         var text = isJson ? JsonTokens.TextOf(value) : value;
-        _cell.Write(Utf8.IsValid(text) ? text : Encoding.UTF8.GetBytes("base64:" + Convert.ToBase64String(text)));
+        var isText = Utf8.IsValid(text) && !text.Contains((byte)0);
+        _cell.Write(isText ? text : Encoding.UTF8.GetBytes("base64:" + Convert.ToBase64String(text)));
         return false;
     }
 }

@@ -234,6 +234,23 @@ let private warnings (user: User, _: RealBroker, _: Scratch) =
     Expect.equal (user.Cat "consume t --where status=none").Error "" "the field exists"
     Expect.stringContains (user.Resend "t --to t --where header.sorce=web").Error "header.source?" "a resend"
 
+/// Consumes with a registry in the environment. Its flag would imply `--decode`.
+let private consumeBeside (registry: string) (broker: RealBroker) (flags: string) =
+    let variables = [ "BOOTSTRAP_SERVER", broker.Bootstrap; "SCHEMA_REGISTRY_URL", registry ]
+
+    match parseIn variables ("cat" :: "consume" :: List.ofArray (flags.Split ' ')) with
+    | UseCluster(settings, asked) ->
+        use output = new MemoryStream()
+        use error = new StringWriter()
+        let stop = Threading.CancellationToken.None
+
+        let running =
+            CatCommand.RunAsync(settings, asked, "1.2.3", Stream.Null, output, error, stop)
+
+        Expect.equal running.Result 0 (string error)
+        Encoding.UTF8.GetString(output.ToArray()), string error
+    | other -> failtest $"{other}"
+
 let private schemas (user: User, broker: RealBroker, scratch: Scratch) =
     let registry = $"--registry {broker.Registry}"
 
@@ -267,8 +284,22 @@ let private schemas (user: User, broker: RealBroker, scratch: Scratch) =
             ] do
             Expect.equal (user.Read $"{file} --where {where} --fields id,n --csv {registry}") $"id,n\n{expected}" where
 
+        let found, _ =
+            consumeBeside broker.Registry broker $"{file} --search 9.75 --fields id --csv"
+
+        Expect.equal found "id\n0\n" "a search"
         let resent = user.Resend $"{file} --to {file} --where n<10 --execute {registry}"
         Expect.stringContains resent.Output "1 of 1 record resent" file
+
+let private numericKeys (user: User, broker: RealBroker, _: Scratch) =
+    let keys = [ "AAAAAAAAACo="; "AAABi8/laAA=" ]
+    user.Write("longs", [ for key in keys -> $"{{'partition':0,'keyBase64':'{key}','value':'v'}}" ])
+
+    let output, error =
+        consumeBeside $"http://127.0.0.1:{Machine.freePort ()}" broker "longs --fields key --csv"
+
+    Expect.equal output $"key\nbase64:{keys[0]}\nbase64:{keys[1]}\n" "without a registry"
+    Expect.stringContains error "cannot be reached" "the note"
 
 let private skipping (user: User, _: RealBroker, _: Scratch) =
     user.Run "topic create dead -p 2"
@@ -328,7 +359,7 @@ let tests =
 
                 use broker = RealBroker.Start(scratch.Path, flags)
 
-                for step in [ printing; warnings; schemas; skipping ] do
+                for step in [ printing; warnings; schemas; numericKeys; skipping ] do
                     step (User broker, broker, scratch)
         )
     ]
