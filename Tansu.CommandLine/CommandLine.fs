@@ -84,6 +84,13 @@ module internal ArgumentParsing =
         word.StartsWith '-'
         && (List.contains word [ "-b"; "-g"; "-t" ] || List.exists isOf ClientCommands.all)
 
+    // Up to 0.8.0, these words could be the value of any flag, as in `--search --csv`.
+    let private isNewFlag (word: string) =
+        Regex.IsMatch(
+            word,
+            "^--(add-partitions|csv|fields|partitioner|skip-rejected|unused|use|where|without-offsets)$"
+        )
+
     // Separates the flags that a command lists, with their values, from the other words.
     let rec private takeListed (command: ClientCommand) (listed: ClientReading.TypedFlags) others (words: string list) =
         match words with
@@ -95,7 +102,7 @@ module internal ArgumentParsing =
             | None, _ -> takeListed command listed (word :: others) rest
             | Some flag, _ when flag.Value = "" -> takeListed command ((word, "") :: listed) others rest
             | Some flag, [] -> Error $"argument '{word}' must be followed by <{flag.Value}>"
-            | Some flag, value :: _ when isFlag value ->
+            | Some flag, value :: _ when isFlag value && (isNewFlag word || not (isNewFlag value)) ->
                 Error $"parameter '{word}' must be followed by <{flag.Value}>, but was '{value}'"
             | Some _, value :: rest -> takeListed command ((word, value) :: listed) others rest
 

@@ -126,6 +126,7 @@ module internal Habits =
             Some " To serialize with a subject's latest schema, use --value-subject or --key-subject."
         | "cat produce", "-l" -> Some " Use < FILE for the lines of a file."
         | "topic describe", ("-c" | "--print-configs") -> Some " Use `tansu config get --topic NAME --all`."
+        | "topic", "--delete" -> Some " `tansu topic delete` accepts patterns with * and ?, but no regular expressions."
         | "topic alter", ("-n" | "--num") -> Some " Use --partitions for the new total, or --add-partitions."
         | "topic delete-records", ("-o" | "--offset") -> Some " Use --before with an offset or a time."
         | "topic delete-records", ("-p" | "--partition" | "--partitions") -> Some " Name partitions as in orders:0,2."

@@ -69,7 +69,7 @@ module AliasTable =
         rpk "registry schema check-compatibility" "schema check"
         rpk "registry schema get" "schema show"
         rpk "registry schema delete --schema-version" "schema delete"
-        rpk "registry subject list|ls" "schema list"
+        rpk "registry schema|subject list|ls" "schema list"
         rpk "registry subject delete" "schema delete"
         rpk "registry compatibility-level get|set" "schema config"
         rpk "<noun> ls" "<noun> list"
@@ -129,7 +129,7 @@ module AliasTable =
         | "topic describe" -> [ rpk "-p|--print-partitions|-s|--print-summary|-a|--print-all" "" ]
         | "topic alter" -> [
             rpk "-s|--set <setting>" "--config <setting>"
-            rpk "-d|--delete <name>" "--delete-config <name>"
+            rpk "-d|--delete <list>" "--delete-config <list>"
           ]
         | "topic add-partitions" -> [ rpk "-n|--num <count>" "--add-partitions <count>" ]
         | "topic delete" -> [ renaming (rpk "-r|--regex" "<pattern>") ]
@@ -159,6 +159,8 @@ module AliasTable =
         | "config set" -> [
             kafka "--entity-type topics --entity-name <name>" "--topic <name>"
             kafka "--entity-type groups --entity-name <name>" "--group <name>"
+            kafka "--entity-name <name> --entity-type topics" "--topic <name>"
+            kafka "--entity-name <name> --entity-type groups" "--group <name>"
             kafka "--entity-type brokers --entity-name <n>" "--broker <n>"
             kafka "--entity-type brokers --entity-default" "--broker default"
             if command = "config set" then
@@ -175,8 +177,8 @@ module AliasTable =
         | "acl create" -> [
             alias "rpk, Kafka" "--allow-principal <item>" "<item>"
             alias "rpk, Kafka" "--allow-host <item>" "--host <item>"
-            alias "rpk, Kafka" "--resource-pattern-type prefixed" "--prefixed"
-            alias "rpk, Kafka" "--resource-pattern-type literal" ""
+            alias "rpk, Kafka" "--resource-pattern-type prefixed|PREFIXED" "--prefixed"
+            alias "rpk, Kafka" "--resource-pattern-type literal|LITERAL" ""
           ]
         | "acl list" -> [ kafka "--principal <item>" "<item>" ]
         | "quota set"
@@ -216,6 +218,7 @@ module AliasTable =
             rpk "--partitions <numbers>" "--partition <numbers>"
             rpk "-o|--offset :end" "--until end"
             rpk "-o|--offset :<n>" "--until <n>"
+            rpk "-o|--offset <n>:end" "--from <n> --until end"
             rpk "-o|--offset <n>:<n2>" "--from <n> --until <n2>"
             rpk "-o|--offset @<timestamp>:<timestamp2>" "--from @<timestamp> --until @<timestamp2>"
             rpk "-o|--offset @-<duration>" "--from -<duration>"
@@ -226,7 +229,7 @@ module AliasTable =
             kcat "-o s@<timestamp>" "--from @<timestamp>"
             kcat "-o e@<timestamp>" "--until @<timestamp>"
             rpk "--read-committed" "--isolation read_committed"
-            rpk "--use-schema-registry|--use-schema-registry=value" "--decode"
+            rpk "--use-schema-registry|--use-schema-registry=value" "--readable"
             kcat "-s avro|value=avro" "--decode"
             kcat "-r <url>" "--registry <url>"
             kcat "-Z" "--null-value NULL"

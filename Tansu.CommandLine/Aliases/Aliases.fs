@@ -40,6 +40,8 @@ let private ofCommand (words: string list) (alias: Alias) =
         else
             None
     | [ _; _ ], _ :: next :: _ when not (isFlag next) -> None
+    // Kafka reads `tr*` as a regular expression, which matches other topics than our pattern does.
+    | [ "topic"; "--delete" ], _ when words |> List.exists (fun word -> word.IndexOfAny [| '*'; '?' |] >= 0) -> None
     | _ ->
         ofWords (List.take (patterns.Length - 1) patterns) words
         |> Option.filter (snd >> hasMode)

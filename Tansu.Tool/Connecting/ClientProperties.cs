@@ -79,9 +79,10 @@ internal sealed class ClientProperties
         _ => throw Refuse("security.protocol", $"is '{this["security.protocol"]}': expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"),
     };
 
-    /// <summary>The brokers to ask for all others; null if the file names none.</summary>
+    /// <summary>The brokers to ask for all others; null if the file names none. librdkafka has two names.</summary>
     public IReadOnlyList<Endpoint>? BootstrapServers => this["bootstrap.servers"] is { } list
         ? CommandLine.BootstrapServers.Parse(list) ?? throw Refuse("bootstrap.servers", "is not a list of host:port")
+        : this["metadata.broker.list"] is { } other ? CommandLine.BootstrapServers.Parse(other)
         : null;
 
     /// <summary>

@@ -23,6 +23,10 @@ let private alike () =
             "topic delete --regex --topic=a-.* --no-confirm", "topic delete a-* --execute"
             "topic alter-config t -s a=1 --set=b=2 -d c --dry",
             "topic alter t --config a=1 --config b=2 --delete-config c --dry-run"
+            "topic alter-config t --delete a,b", "topic alter t --delete-config a --delete-config b"
+            "config --describe --entity-name t --entity-type topics", "config get --topic t"
+            "registry schema list", "schema list"
+            "topic consume t -o 2:end --use-schema-registry", "cat consume t --from 2 --until end --readable"
             "topic add-partitions a b -n 2", "topic alter a b --add-partitions 2"
             "topic trim a -o @1700000000 -p 0,2", "topic delete-records a:0,2 --before @1700000000000"
             "topic trim-prefix a --offset end", "topic delete-records a --all"
@@ -65,6 +69,10 @@ let private ownMeanings () =
     | ConsumeRecords asked -> Expect.equal (asked.Search, asked.Format, asked.Follows) ("-C", "%d", false) ""
     | other -> failtest $"{other}"
 
+    match snd (meaning "cat consume t --search --csv --key=--where") with
+    | ConsumeRecords asked -> Expect.equal (asked.Search, asked.OnlyKey, asked.IsCsv) ("--csv", "--where", false) ""
+    | other -> failtest $"{other}"
+
     Expect.equal (snd (meaning "topic delete trim ls")) (OnTopics(DeleteTopics([| "trim"; "ls" |], false))) "names"
 
     match snd (meaning "acl create a --group b,c --operation read") with
@@ -82,6 +90,8 @@ let private hints () =
             "group seek g --to 100", "--to-offset"
             "group seek g --to start --no-confirm=false", "'--no-confirm'"
             "topic delete -r a|b.*", "patterns with * and ?"
+            "topic --delete --topic tr*", "no regular expressions"
+            "cat consume t --fields --csv", "'--fields' must be followed by"
             "topic list -r a", "patterns with * and ?"
             "topic alter t --num 2", "--add-partitions"
             "topic add-partitions t --num 2 --partitions 3", "mutually exclusive"

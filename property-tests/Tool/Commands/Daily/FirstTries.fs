@@ -241,8 +241,10 @@ let private cluster: (string * (Shell -> unit)) list = [
         shell.Lacks("transaction list", "Ongoing")
     "save a connection, or use a properties file",
     fun shell ->
-        let file = shell.File("kcat.conf", $"bootstrap.servers={shell.Bootstrap}\n")
-        Expect.equal (shell.Elsewhere $"-F {file} -C -t orders -e").Output "1\n2\n3\n" "by the file"
+        for name in [ "bootstrap.servers"; "metadata.broker.list" ] do
+            let file = shell.File("kcat.conf", $"{name}={shell.Bootstrap}\n")
+            Expect.equal (shell.Elsewhere $"-F {file} -C -t orders -e").Output "1\n2\n3\n" name
+
         let created = shell.Elsewhere $"profile create dev --set brokers={shell.Bootstrap}"
         Expect.stringContains created.Output "now the default profile" "as in rpk"
         Expect.stringContains (shell.Elsewhere "topic list").Output "orders" "by the profile"
