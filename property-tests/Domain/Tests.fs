@@ -52,6 +52,7 @@ let tests =
         TaskAssignments.tests
         StreamsHeartbeats.tests
         Transactions.tests
+        TransactionalCommits.tests
         TransactionLaws.tests
         TransactionWatches.tests
         Producers.Responses.tests

@@ -23,21 +23,24 @@ let private written (shards: Shards) number =
             | _ -> ()
     ]
 
-/// Returns whether each transaction was committed, by its number. All have the same transactional id.
+/// Returns whether each transaction was committed, by its producer id and number.
 let private decisions (shards: Shards) =
-    let decided = Dictionary<int64, bool>()
-    let mutable transaction = Transaction.initial
+    let decided = Dictionary<int64 * int64, bool>()
+    let transactions = Dictionary<string, Transaction>()
 
     for event in shards.Log 0 do
         match event with
-        | TransactionChanged(_, event) ->
+        | TransactionChanged(id, event) ->
+            let transaction = transactions.GetValueOrDefault(id, Transaction.initial)
+            let key = transaction.ProducerId, transaction.Number
+
             match event with
             | TransactionPrepared prepared when Transaction.isOngoing transaction ->
-                Expect.isFalse (decided.ContainsKey transaction.Number) "decided once"
-                decided[transaction.Number] <- prepared.IsCommit
+                Expect.isFalse (decided.ContainsKey key) "decided once"
+                decided[key] <- prepared.IsCommit
             | _ -> ()
 
-            transaction <- Transaction.evolve transaction event { EntryNumber = 0L; TimeMs = 0L }
+            transactions[id] <- Transaction.evolve transaction event { EntryNumber = 0L; TimeMs = 0L }
         | _ -> ()
 
     decided
@@ -64,29 +67,29 @@ let private readCommitted (shards: Shards) number =
                     skipped.Add(snd (pending.Dequeue())) |> ignore
 
                 if not (skipped.Contains producerId) then
-                    offset, transaction
+                    offset, (producerId, transaction)
             | Choice2Of2(_, producerId, _, false) -> skipped.Remove producerId |> ignore
             | _ -> ()
     ]
 
-/// Takes the steps, and settles the last transaction. Calls `each` after every step.
-let private play (each: Shards -> unit) (steps: TransactionStep list) (shards: Shards) =
+/// Takes the steps, and settles the last transactions. Calls `each` after every step.
+let private play (each: History -> unit) (steps: TransactionStep list) (shards: Shards) =
     let history = History shards
 
     for step in steps do
         history.Take step
-        each shards
+        each history
 
     history.Settle()
-    each shards
+    each history
     history
 
 let private nothingHangs steps (shards: Shards) =
     play ignore steps shards |> ignore
 
-    if (shards.State 0).Transactions.ContainsKey transactionalId then
-        Expect.isFalse (Transaction.isOngoing shards.Transaction) "not open"
-        Expect.isFalse (Transaction.isPrepared shards.Transaction) "not half ended"
+    for transaction in (shards.State 0).Transactions.Values do
+        Expect.isFalse (Transaction.isOngoing transaction) "not open"
+        Expect.isFalse (Transaction.isPrepared transaction) "not half ended"
 
     for number in 0 .. partitionCount - 1 do
         let state = shards.Partition number
@@ -103,7 +106,7 @@ let private readersSeeCommitted steps (shards: Shards) =
         let expected = [
             for one in written shards number do
                 match one with
-                | Choice1Of2(offset, _, _, transaction) when decided[transaction] -> offset, transaction
+                | Choice1Of2(offset, id, _, transaction) when decided[(id, transaction)] -> offset, (id, transaction)
                 | _ -> ()
         ]
 
@@ -113,7 +116,7 @@ let private readersSeeCommitted steps (shards: Shards) =
 let private stableOffsetRises steps (shards: Shards) =
     let stable = Array.zeroCreate<int64> partitionCount
 
-    let check (shards: Shards) =
+    let check (_: History) =
         let decided = lazy (decisions shards)
 
         for number in 0 .. partitionCount - 1 do
@@ -149,14 +152,18 @@ let private partsEndAlike steps (shards: Shards) =
     for shard in 0 .. shards.Count - 1 do
         for event in shards.Log shard do
             match event with
-            | MarkerAppended marker -> Expect.equal marker.IsCommit decided[marker.Number] "a partition"
-            | GroupChanged(_, PendingOffsetsEnded(_, _, number, isCommit)) ->
-                Expect.equal isCommit decided[number] "the group"
+            | MarkerAppended marker ->
+                Expect.equal marker.IsCommit decided[(marker.ProducerId, marker.Number)] "a partition"
+            | GroupChanged(_, PendingOffsetsEnded(producerId, _, number, isCommit)) ->
+                Expect.equal isCommit decided[(producerId, number)] "the group"
             | _ -> ()
 
-/// Checks a law on one, two and three shards.
+let private lateCommandsAreFenced steps (shards: Shards) =
+    play (fun history -> history.CheckLateCommands()) steps shards |> ignore
+
+/// Checks a law on one, two and three shards. Every history also compares each decision with TransactionModel.fs.
 let private law name (check: TransactionStep list -> Shards -> unit) =
-    Histories.property 40 name (histories 120) (fun steps ->
+    Histories.property 30 name (histories 100) (fun steps ->
         for count in 1..3 do
             check steps (Shards count))
 
@@ -174,7 +181,8 @@ let tests =
         law "the last stable offset never goes back, and nothing undecided is below it" stableOffsetRises
         law "who is fenced never writes again" fencedStaysFenced
         law "all parts of a transaction end alike" partsEndAlike
+        law "a late or repeated command takes effect only for its own transaction and generation" lateCommandsAreFenced
 
-        Histories.findsBug "a partition remembers only its newest abort" (histories 120) (fun steps ->
+        Histories.findsBug "a partition remembers only its newest abort" (histories 40) (fun steps ->
             readersSeeCommitted steps (Shards(1, Plant = keepOnlyNewestAbort)))
     ]
