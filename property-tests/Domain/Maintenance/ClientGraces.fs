@@ -23,8 +23,77 @@ let private commit (groupId: string) number nowMs state =
 let private wake (wokeAtMs: int64) (nowMs: int64) (state: ShardState) =
     snd (act nowMs state (ForgetIdle(nowMs, ClientGrace.afterWake shardSettings wokeAtMs state)))
 
+let private archived (kind: ArchiveKind) (oldestMs: int64) (newestMs: int64) : ArchiveRun = {
+    Kind = kind
+    Index = { ObjectName = "run"; Position = 0; Length = 1; Checksum = 0 }
+    ClientCount = 2
+    MaxProducerId = -1L
+    OldestMs = oldestMs
+    NewestMs = newestMs
+    RenewedAtMs = 0L
+}
+
+/// Tries every order of the bounds of a grace and of an expired run.
+let private runsStayForTheirRows () =
+    let graces: ClientGrace list = [
+        ClientGrace.None
+        for wokeAtMs in 1L .. 5L do
+            for offsetsMs, idsMs in List.allPairs [ 0L .. wokeAtMs - 1L ] [ 0L .. wokeAtMs - 1L ] do
+                { ClientGrace.OffsetsAfterMs = offsetsMs; TransactionsAfterMs = idsMs; WokeAtMs = wokeAtMs }
+    ]
+
+    for grace, oldestMs in List.allPairs graces [ 1L .. 6L ] do
+        for newestMs in oldestMs .. 6L do
+            for kind, sparesRow in
+                [
+                    ArchiveKind.Groups, grace.SparesOffset
+                    ArchiveKind.Transactions, grace.SparesTransaction
+                    ArchiveKind.Producers, (fun _ -> false)
+                ] do
+                let left =
+                    ArchivePlan.unexpired shardSettings grace startMs [| archived kind oldestMs newestMs |]
+
+                if (left.Length = 1) <> List.exists sparesRow [ oldestMs..newestMs ] then
+                    failtest $"{left.Length} runs of {kind} from {oldestMs} to {newestMs} stay with %A{grace}"
+
+/// The same times of activity give the same grace, whether they are those of groups, transactional ids or runs.
+let private allClientsAgeAlike (seed: int) =
+    let random = Random seed
+
+    let times =
+        List.sort [ for _ in 1..80 -> startMs - random.NextInt64(10L * retentionMs) ]
+
+    let shorter = { TransactionSettings.Default with IdExpirationMs = retentionMs / 2L }
+    let settings = { shardSettings with Transactions = shorter }
+
+    let graceOf state =
+        ClientGrace.afterWake settings startMs state
+
+    let groups =
+        (Shard.initial, times)
+        ||> List.fold (fun state timeMs -> commit $"{timeMs}" 0 timeMs state)
+
+    let ids =
+        Shard.initial.Transactions.SetItems(
+            dict [
+                for timeMs in times -> $"{timeMs}", { Transaction.initial with LastUpdateMs = timeMs }
+            ]
+        )
+
+    let runs = [|
+        for pair in List.chunkBySize 2 times -> archived ArchiveKind.Groups pair[0] pair[1]
+    |]
+
+    let grace = graceOf groups
+    Expect.isGreaterThan grace.TransactionsAfterMs grace.OffsetsAfterMs "the shorter retention spares fewer clients"
+    Expect.equal (graceOf { Shard.initial with Transactions = ids }) grace "transactional ids"
+    Expect.equal (graceOf { Shard.initial with Archive = runs }) grace "archived runs"
+
 let tests =
     testList "clients after a wake" [
+        testCase "an expired run stays exactly if it may have a row that the grace spares" runsStayForTheirRows
+        Check.propertyTimes 10 "groups, transactional ids and archived runs age other clients alike" allClientsAgeAlike
+
         Check.property "no downtime and no number of restarts expires an offset" (fun (seed: int) ->
             let random = Random seed
 
