@@ -3,6 +3,7 @@
 module Tansu.PropertyTests.Replica.CleaningJobs
 
 open System
+open System.Collections.Concurrent
 open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
@@ -11,8 +12,10 @@ open Tansu.Adapters.Stores
 open Tansu.Codec.Records
 open Tansu.Domain
 open Tansu.Engine.Compaction
+open Tansu.Engine.Transactions
 open Tansu.Log
 open Tansu.PropertyTests
+open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Replica.Compacting
 open Tansu.PropertyTests.Replica.Rig
 
@@ -32,7 +35,7 @@ let private recordsIn (bytes: ReadOnlyMemory<byte>) : Record list =
 
         let mutable each = reader.GetEnumerator()
 
-        while each.MoveNext() do
+        while not batches.Current.Header.IsControl && each.MoveNext() do
             let record = each.Current
 
             found.Add(
@@ -46,16 +49,21 @@ let private recordsIn (bytes: ReadOnlyMemory<byte>) : Record list =
 
     List.ofSeq found
 
-/// Counts the reads of objects, and runs a step before each.
+/// Counts the reads of objects, and runs a step before each. Also notes deletions.
 type private Reads() =
     let mutable running = 0
     member val Most = 0 with get, set
+    member val Deleted = ConcurrentQueue<string>()
     member val Before: unit -> Task = (fun () -> Task.CompletedTask) with get, set
 
     member this.Wrap(inner: IBlobStore) = {
         new IBlobStore with
             member _.PutAsync(name, content, token) = inner.PutAsync(name, content, token)
-            member _.DeleteAsync(names, token) = inner.DeleteAsync(names, token)
+
+            member _.DeleteAsync(names, token) =
+                Seq.iter this.Deleted.Enqueue names
+                inner.DeleteAsync(names, token)
+
             member _.ListAsync(prefix, token) = inner.ListAsync(prefix, token)
 
             member _.ReadAsync(name, position, destination, token) =
@@ -71,11 +79,23 @@ type private Reads() =
                 |> ValueTask
     }
 
+/// A transactional producer in one partition.
+type private Producer(id: int64) =
+    member _.Id = id
+    member val Number = 1L with get, set
+    member val Sequence = 0 with get, set
+    /// The records of the open transaction.
+    member val Pending = List<Record>()
+
 /// A shard with random keyed records, which are merged but not compacted yet.
 type private Topic(random: Random, partitions: int, memoryBytes: int64, limits: CompactionLimits) =
     let space = MemorySpace()
     let reads = Reads()
     let one = (openThrough reads.Wrap options 0L space).Result
+    let time = ShiftedTime TimeSpan.Zero
+    let producers = Array.init partitions (fun _ -> [| Producer 7L; Producer 8L |])
+
+    /// The records that count: those outside transactions, and those of committed ones.
     let written = Array.init partitions (fun _ -> List<Record>())
 
     let optionsWith memoryBytes =
@@ -83,13 +103,16 @@ type private Topic(random: Random, partitions: int, memoryBytes: int64, limits: 
             MemoryBytes = memoryBytes,
             MostRest = TimeSpan.Zero,
             ClaimLease = TimeSpan.Zero,
-            Limits = limits
+            Limits = limits,
+            TimeProvider = time
         )
 
-    let writeBatch number =
-        let builder = RecordBatchBuilder()
+    /// Builds the next batch of a partition, and adds its records to a list.
+    let build (builder: RecordBatchBuilder) number (records: List<Record>) =
+        let first =
+            (Shard.partition (partition number) one.replica.Current.State).HighWatermark
 
-        for _ in 1..5 do
+        for offset in first .. first + 4L do
             let key = byte (random.Next 40)
 
             let value =
@@ -104,37 +127,65 @@ type private Topic(random: Random, partitions: int, memoryBytes: int64, limits: 
                 |> Option.toNullable
 
             builder.Append(1L, ReadOnlyMemory [| key |], bytes, ReadOnlySpan.Empty)
-            written[number].Add(int64 written[number].Count, key, value)
+            records.Add((offset, key, value))
 
-        let batch = builder.Build()
+        builder.Build()
+
+    let writeBatch number : Task =
+        let batch = build (RecordBatchBuilder()) number written[number]
         one.replica.SubmitAsync(appendCommand (partition number) 5 batch, Payload [| ReadOnlyMemory batch |], patience)
 
-    member _.Reads = reads
-    member val Rules = compacted with get, set
+    let writeInTransaction number (producer: Producer) : Task =
+        let builder =
+            RecordBatchBuilder(
+                IsTransactional = true,
+                ProducerId = producer.Id,
+                ProducerEpoch = 0s,
+                BaseSequence = producer.Sequence
+            )
 
-    member _.Merge(limits: CompactionLimits) : Task =
-        let options =
-            CompactorOptions(MostRest = TimeSpan.Zero, ClaimLease = TimeSpan.Zero, Limits = limits)
+        let bytes = build builder number producer.Pending
 
-        (compactorWith options kept one).Maintain(none).WaitAsync patience
-
-    /// Writes batches to each partition, and merges after each round.
-    member this.Fill(rounds: int) : Task =
-        task {
-            for _ in 1..rounds do
-                for number in 0 .. partitions - 1 do
-                    for _ in 1..2 do
-                        let! _ = writeBatch number
-                        ()
-
-                do! this.Merge limits
+        let batch = {
+            sequenced (partition number) producer.Sequence bytes with
+                LastOffsetDelta = 4
+                ProducerId = producer.Id
+                Transaction = producer.Number
         }
 
-    /// Another broker, which has not read the log.
-    member _.Peer(memoryBytes: int64) =
-        compactorWith (optionsWith memoryBytes) kept (openWith options 0L space).Result
+        producer.Sequence <- producer.Sequence + 5
+        one.replica.SubmitAsync(AppendBatches [| batch |], Payload [| ReadOnlyMemory bytes |], patience)
 
-    member this.Clean(helpers: (ReadOnlyMemory<byte> -> Task<ReadOnlyMemory<byte>>) list) =
+    /// Commits or aborts. A transaction without records gets a marker too.
+    let endTransaction number (producer: Producer) : Task =
+        let isCommit = random.Next 2 = 0
+        let batch = MarkerBatch.Of(producer.Id, 0s, isCommit, 1L)
+
+        let markers: MarkersToWrite = {
+            ProducerId = producer.Id
+            Number = producer.Number
+            IsCommit = isCommit
+            Partitions = [| partition number |]
+            Groups = [||]
+            Marker = batch.Marker
+        }
+
+        if isCommit then
+            written[number].AddRange producer.Pending
+
+        producer.Pending.Clear()
+        producer.Number <- producer.Number + 1L
+        one.replica.SubmitAsync(WriteMarkers markers, batch.Payload, patience)
+
+    /// Interleaves plain batches with the transactions of two producers.
+    let writeAny number =
+        match random.Next 6 with
+        | 0 -> writeBatch number
+        | 1
+        | 2 -> endTransaction number (Array.randomChoiceWith random producers[number])
+        | _ -> writeInTransaction number (Array.randomChoiceWith random producers[number])
+
+    let ownerWith (rules: unit -> Cleanup) (helpers: (ReadOnlyMemory<byte> -> Task<ReadOnlyMemory<byte>>) list) =
         let others: IReadOnlyList<IMergeHelper> = [
             for clean in helpers ->
                 {
@@ -145,12 +196,46 @@ type private Topic(random: Random, partitions: int, memoryBytes: int64, limits: 
                 }
         ]
 
-        let rules = Func<_, _>(fun _ -> ValueSome this.Rules)
+        let cleanup = Func<_, _>(fun _ -> ValueSome(rules ()))
+        Compactor(one.replica, one.reader, one.log, one.blobs, cleanup, optionsWith memoryBytes, (fun () -> others))
 
-        Compactor(one.replica, one.reader, one.log, one.blobs, rules, optionsWith memoryBytes, (fun () -> others))
-            .Maintain(none)
-            .WaitAsync
-            patience
+    member _.Reads = reads
+    member _.Blobs = one.blobs
+    /// The clock of all compactions by key.
+    member _.Time = time
+    member val HasTransactions = false with get, set
+    member val Rules = compacted with get, set
+
+    member _.Merge(limits: CompactionLimits) : Task =
+        let options =
+            CompactorOptions(MostRest = TimeSpan.Zero, ClaimLease = TimeSpan.Zero, Limits = limits)
+
+        (compactorWith options kept one).Maintain(none).WaitAsync patience
+
+    /// Writes batches to each partition, and merges after each round. No transaction stays open.
+    member this.Fill(rounds: int) : Task =
+        task {
+            for round in 1..rounds do
+                for number in 0 .. partitions - 1 do
+                    for _ in 1..2 do
+                        do! (if this.HasTransactions then writeAny else writeBatch) number
+
+                    if this.HasTransactions && round = rounds then
+                        for producer in producers[number] do
+                            do! endTransaction number producer
+
+                do! this.Merge limits
+        }
+
+    /// Another broker, which has not read the log.
+    member _.Peer(memoryBytes: int64) =
+        compactorWith (optionsWith memoryBytes) kept (openWith options 0L space).Result
+
+    member this.Owner helpers : Compactor =
+        ownerWith (fun () -> this.Rules) helpers
+
+    member this.Clean helpers =
+        this.Owner(helpers).Maintain(none).WaitAsync patience
 
     /// Compacts while another run is always due, which merges pairs of chunks. Batches arrive before the first `busy`
     /// of those runs, and the job's reads wait for them.
@@ -209,11 +294,11 @@ type private Topic(random: Random, partitions: int, memoryBytes: int64, limits: 
 
                 Expect.equal
                     (recordsIn (ReadOnlyMemory bytes))
-                    (model (List.ofSeq written[number]))
+                    (model (List.sort (List.ofSeq written[number])))
                     $"partition {number}"
         }
 
-    /// Checks that each partition has exactly the newest record of each key.
+    /// Checks that each partition has exactly the newest record of each key that is not aborted.
     member this.ExpectCompacted() =
         this.Expect(List.rev >> List.distinctBy (fun (_, key, _) -> key) >> List.rev)
 
@@ -231,12 +316,16 @@ let private paged = {
 
 let private unmerged = { CompactionLimits.Default with MergeWidth = 1000 }
 
-let private filled seed partitions memoryBytes limits =
+let private filledWith hasTransactions seed partitions memoryBytes limits =
     task {
-        let topic = Topic(Random(seed: int), partitions, memoryBytes, limits)
+        let topic =
+            Topic(Random(seed: int), partitions, memoryBytes, limits, HasTransactions = hasTransactions)
+
         do! topic.Fill 12
         return topic
     }
+
+let private filled = filledWith false
 
 let private helping (peer: Compactor) job = peer.HelpCleanAsync(job, none)
 
@@ -293,8 +382,59 @@ let private costs = [
         })
 ]
 
+/// Peers upload their segments a minute apart, and respond only after the grace period and a collection of garbage.
+let private collectBesideJobs () =
+    task {
+        let! topic = filled 8 8 50_000L unmerged
+
+        let stray =
+            DataObjectName.Make("shard-0", topic.Time.GetUtcNow().ToUnixTimeMilliseconds() - 1000L, Guid.Empty, 1L)
+
+        do! topic.Blobs.PutAsync(stray, Buffers.ReadOnlySequence<byte> [| 1uy |], none)
+        let! older = Stores.Helpers.namesOf topic.Blobs ""
+
+        let runs, collected =
+            ref 0, TaskCompletionSource<string list> TaskCreationOptions.RunContinuationsAsynchronously
+
+        let slow (peer: Compactor) job =
+            let result = (helping peer job).Result
+            topic.Time.Ahead <- topic.Time.Ahead + TimeSpan.FromMinutes 1.0
+
+            task {
+                let! _ = collected.Task
+                return result
+            }
+
+        // The first run starts the jobs, and the later ones interrupt it.
+        let beforeRun () =
+            runs.Value <- runs.Value + 1
+
+            if runs.Value = 2 then
+                topic.Time.Ahead <- topic.Time.Ahead + 2.0 * CompactorOptions().Grace
+            elif runs.Value = 3 then
+                collected.SetResult(List.ofSeq topic.Reads.Deleted)
+
+        let owner = topic.Owner [ for _ in 1..2 -> slow (topic.Peer 50_000L) ]
+        let! _ = owner.Maintain(TimeSpan.Zero, beforeRun, none).WaitAsync patience
+        let! deleted = collected.Task.WaitAsync patience
+        Expect.contains deleted stray "an older stray object goes meanwhile"
+        Expect.isEmpty (List.except older deleted) "the uploads of running jobs stay"
+        do! topic.ExpectCompacted()
+    }
+
 let private disturbances = [
+    testCaseTask "garbage collection spares the uploads of all jobs that outlast the grace period" collectBesideJobs
+
     for name, limits in [ "chunks", unmerged; "pages", paged ] do
+        testCaseTask $"peers remove aborted records, which replace no others, with {name}" (fun () ->
+            task {
+                let! topic = filledWith true (int Check.seed) 8 20_000L limits
+                let peers = [ for _ in 1..3 -> topic.Peer 50_000L ]
+                let! _ = topic.Clean(List.map helping peers)
+                Expect.isGreaterThan (peers |> List.sumBy _.Counts.JobsForOthers) 0L "the peers have worked"
+                do! topic.ExpectCompacted()
+            })
+
         testCaseTask $"a peer that dies after its uploads changes nothing, with {name}" (fun () ->
             task {
                 let! topic = filled 4 8 50_000L limits
@@ -355,15 +495,17 @@ let private disturbances = [
         })
 ]
 
-/// Any memory, any peers, and merging at any point leave the newest record of each key.
+/// Any memory, any peers, any transactions, and merging at any point leave the newest record of each key.
 let private anyRun (seed: int) =
     let random = Random seed
     let memory () = int64 (200 <<< random.Next 12)
 
     let run =
         task {
+            let limits = if random.Next 2 = 0 then paged else unmerged
+
             let! topic =
-                filled seed (random.Next(1, 5)) (memory ()) (if random.Next 2 = 0 then paged else unmerged)
+                filledWith (random.Next 3 > 0) seed (random.Next(1, 5)) (memory ()) limits
 
             for _ in 1..2 do
                 let merging = { CompactionLimits.Default with MergeWidth = random.Next(2, 9) }
