@@ -30,6 +30,8 @@ type Step =
     | StoredThen of (unit -> Task)
     /// The entry is not stored, the function runs, and the outcome is unknown to the caller.
     | LostThen of (unit -> Task)
+    /// The function gives the outcome. Its argument stores the entry.
+    | Custom of ((unit -> Task<AppendOutcome>) -> Task<AppendOutcome>)
 
 type ScriptedLog(inner: IEventLog) as this =
     let steps = ConcurrentQueue<Step>()
@@ -115,6 +117,7 @@ type ScriptedLog(inner: IEventLog) as this =
                 | LostThen happening ->
                     do! happening ()
                     return AppendOutcome.Unknown
+                | Custom attempt -> return! attempt append
             }
             |> ValueTask<AppendOutcome>
 

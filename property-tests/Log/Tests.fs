@@ -21,6 +21,7 @@ let tests =
         RecordTraffic.tests
         LinkedShares.tests
         Trimmed.tests
+        UnknownOutcomes.tests
         WithoutRoom.tests
         MassFailures.tests
         Reading.tests

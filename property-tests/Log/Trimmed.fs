@@ -12,7 +12,7 @@ open Tansu.PropertyTests.Replica.Rig
 open Tansu.PropertyTests.Replica.ScriptedLog
 
 /// Saves a snapshot every four entries. All batches go into data objects, so that no entry outlasts its snapshot.
-let private often =
+let often =
     ReplicaOptions(
         FirstBackoff = options.FirstBackoff,
         MaxBackoff = options.MaxBackoff,
@@ -21,7 +21,8 @@ let private often =
         InlinePayloadBytes = 1
     )
 
-let private written count (one: Member) =
+/// Appends this many entries to partition 0.
+let written count (one: Member) =
     task {
         for _ in 1..count do
             let! _ = (append one (partition 0) 1).WaitAsync patience
