@@ -226,7 +226,7 @@ public sealed class ZoneReads
     }
 
     /// <summary>A request. It has the source's length, because the owner may not have the entry yet.</summary>
-    private readonly record struct SourceRange(CacheKey Source, int SourceLength, int Position, int Length)
+    internal readonly record struct SourceRange(CacheKey Source, int SourceLength, int Position, int Length)
     {
         public static SourceRange Read(ReadOnlyMemory<byte> bytes)
         {

@@ -67,7 +67,7 @@ internal sealed class ShareLinks
         return Encode(await _table.AskAsync(ask) with { EndEntry = end.Since(cameAt) });
     }
 
-    private static byte[] Encode(ShareAsk ask)
+    internal static byte[] Encode(ShareAsk ask)
     {
         using var writer = new KafkaWriter();
         writer.WriteString(ask.GroupId, compact: true);
@@ -94,7 +94,7 @@ internal sealed class ShareLinks
         return writer.ToArray();
     }
 
-    private static ShareAsk DecodeAsk(ReadOnlyMemory<byte> bytes)
+    internal static ShareAsk DecodeAsk(ReadOnlyMemory<byte> bytes)
     {
         var reader = new KafkaReader(bytes);
         return new ShareAsk(
@@ -116,7 +116,7 @@ internal sealed class ShareLinks
         };
     }
 
-    private static ReadOnlyMemory<byte> Encode(ShareAnswer answer)
+    internal static ReadOnlyMemory<byte> Encode(ShareAnswer answer)
     {
         using var writer = new KafkaWriter();
         writer.WriteInt8((sbyte)answer.Outcome);
@@ -125,7 +125,7 @@ internal sealed class ShareLinks
         return writer.ToArray();
     }
 
-    private static ShareAnswer DecodeAnswer(ReadOnlyMemory<byte> bytes)
+    internal static ShareAnswer DecodeAnswer(ReadOnlyMemory<byte> bytes)
     {
         var reader = new KafkaReader(bytes);
         return new ShareAnswer((ShareOutcome)reader.ReadInt8(), ReadRanges(ref reader))

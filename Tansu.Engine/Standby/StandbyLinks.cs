@@ -98,7 +98,7 @@ internal sealed class StandbyLinks(Peers peers, string standby)
         return asking.IsCompletedSuccessfully && await asking is { IsEmpty: false } answer ? Decode(answer) : null;
     }
 
-    private ReadOnlyMemory<byte> Encode(StandbyStatus status)
+    internal ReadOnlyMemory<byte> Encode(StandbyStatus status)
     {
         using var writer = new KafkaWriter();
         writer.WriteInt64(status.MomentMs);
@@ -112,7 +112,7 @@ internal sealed class StandbyLinks(Peers peers, string standby)
         return writer.ToArray();
     }
 
-    private static StandbyStatus Decode(ReadOnlyMemory<byte> message)
+    internal static StandbyStatus Decode(ReadOnlyMemory<byte> message)
     {
         var reader = new KafkaReader(message);
         return new(reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt64(), reader.ReadInt8() == 1,

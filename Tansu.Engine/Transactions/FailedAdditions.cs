@@ -79,7 +79,7 @@ internal sealed class FailedAdditions
         return Array.Exists(calls, static call => call.IsCompletedSuccessfully && call.Result.Span is [1]);
     }
 
-    private static byte[] Encode(TransactionalProducer producer, Transaction ended)
+    internal static byte[] Encode(TransactionalProducer producer, Transaction ended)
     {
         using var writer = new KafkaWriter();
         writer.WriteString(producer.TransactionalId, compact: true);
@@ -90,7 +90,7 @@ internal sealed class FailedAdditions
         return writer.ToArray();
     }
 
-    private byte Answer(ReadOnlyMemory<byte> request)
+    internal byte Answer(ReadOnlyMemory<byte> request)
     {
         var reader = new KafkaReader(request);
         var producer = new TransactionalProducer(

@@ -18,6 +18,7 @@ let tests =
         Linking.tests
         ZoneReading.tests
         Forwarding.tests
+        PeerMessages.tests
         RecordTraffic.tests
         LinkedShares.tests
         Trimmed.tests

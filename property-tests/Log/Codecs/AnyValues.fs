@@ -19,6 +19,25 @@ let private remembered (find: 'Key -> 'Found) =
 /// A record, or a case of a union.
 type private Form = { Label: string; Fields: PropertyInfo array; Construct: obj array -> obj }
 
+let private ofInstances =
+    BindingFlags.Instance ||| BindingFlags.Public ||| BindingFlags.NonPublic
+
+/// The form of a C# record: its properties with a setter, except functions.
+let private formOfProperties (kind: Type) =
+    let fields =
+        kind.GetProperties ofInstances
+        |> Array.filter (fun field -> field.CanWrite && not (field.PropertyType.IsSubclassOf typeof<Delegate>))
+
+    let construct (values: obj array) =
+        let made = Runtime.CompilerServices.RuntimeHelpers.GetUninitializedObject kind
+
+        (fields, values)
+        ||> Array.iter2 (fun field value -> field.SetValue(made, value))
+
+        made
+
+    { Label = ""; Fields = fields; Construct = construct }
+
 let private formsOf =
     remembered (fun (kind: Type) -> [|
         if FSharpType.IsRecord kind then
@@ -34,6 +53,8 @@ let private formsOf =
                     Fields = case.GetFields()
                     Construct = FSharpValue.PreComputeUnionConstructor case
                 }
+        elif not (isNull (kind.GetMethod("PrintMembers", ofInstances))) then
+            formOfProperties kind
     |])
 
 /// The compiler calls all texts of a struct union nullable, because its other cases leave them out.
@@ -87,6 +108,8 @@ let any<'Value> (mend: obj -> obj) (random: Random) : 'Value =
             box (PartitionTable.CreateRange(unbox (make typeof<ImmutableDictionary<TopicPartition, Partition>>)))
         elif kind.IsArray then
             several (kind.GetElementType())
+        elif isA typedefof<Nullable<int>> then
+            if random.Next 4 = 0 then null else make parts[0]
         elif isA typedefof<ImmutableList<int>> then
             collect "List" parts[0]
         elif isA typedefof<Set<int>> then

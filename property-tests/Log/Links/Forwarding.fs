@@ -91,10 +91,16 @@ let tests =
     testList "forwarding" [
         let shard = CommandWire.Of<ShardCommand, ShardReply>()
         let catalog = CommandWire.Of<CatalogCommand, CatalogReply>()
+
+        let registry =
+            CommandWire.Of<Tansu.Domain.Schemas.RegistryCommand, Tansu.Domain.Schemas.RegistryReply>()
+
         travels shard.WriteCommand shard.ReadCommand
         travels shard.WriteReply shard.ReadReply
         travels catalog.WriteCommand catalog.ReadCommand
         travels catalog.WriteReply catalog.ReadReply
+        travels registry.WriteCommand registry.ReadCommand
+        travels registry.WriteReply registry.ReadReply
 
         testCase "the last release counts as older, even if no command has changed since"
         <| fun () -> Expect.notEqual CommandWire.Dialects.Own CommandWire.Dialects.Released "dialects"

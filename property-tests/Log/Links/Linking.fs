@@ -115,6 +115,15 @@ let tests =
 
             Expect.equal found [ None; Some true; Some false; Some false; None ] "whether version 3 uses the forms of 2"
 
+        linked "the list of a broker's peers arrives as it was sent"
+        <| fun one other _ ->
+            task {
+                let bytes =
+                    Greetings.Others [| yield! one.Peers.Linked; yield! other.Peers.Linked |]
+
+                Expect.sequenceEqual (Greetings.ReadOthers(ReadOnlyMemory bytes)) [ other.Address; one.Address ] "peers"
+            }
+
         linked "a killed broker is gone, since its address refuses"
         <| fun one other _ ->
             task {
