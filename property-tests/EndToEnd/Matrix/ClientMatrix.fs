@@ -108,7 +108,7 @@ let tests =
 
                 let tier =
                     if cell = "rolling restart, s3, mixed" then Tier.ci
-                    elif (store, addresses) = List.last event.Layouts then id
+                    elif (store, addresses) = List.head event.Layouts then id
                     else Tier.release
 
                 // Default timeouts, such as KafkaJS's one second to connect, need a machine without other tests.

@@ -79,6 +79,7 @@ type Cluster(store: Store, addresses: Addresses) =
     let remove (number: int) =
         (snd (running.TryRemove number)).Process
 
+    member _.Addresses = addresses
     member _.Mock = mock
     member _.Running = List.ofSeq running.Values
     member _.Broker(number: int) = running[number]

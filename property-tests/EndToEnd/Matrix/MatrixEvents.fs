@@ -3,6 +3,7 @@ module Tansu.PropertyTests.EndToEnd.MatrixEvents
 
 open System.Text.RegularExpressions
 open System.Threading
+open Tansu.PropertyTests.EndToEnd.MatrixChecker
 open Tansu.PropertyTests.EndToEnd.MatrixCluster
 open Tansu.PropertyTests.EndToEnd.MatrixRun
 open Tansu.PropertyTests.Stores
@@ -11,7 +12,7 @@ open Tansu.PropertyTests.Stores
 type RoutineEvent = {
     Name: string
     Brokers: int
-    /// `./test all` runs only the last layout.
+    /// `./test all` runs only the first layout, which is the one that users have by default.
     Layouts: (Store * Addresses) list
     /// Whether pauses are limited, as for a planned restart.
     IsPlanned: bool
@@ -43,36 +44,67 @@ let private scaling (run: Run) =
     run.Cluster.Stop 1
     run.Settle()
 
-/// Java and librdkafka must move within 30 s. The others may stay until they refresh their metadata.
+/// Returns a function that gives each of four brokers' sum of the metrics whose name and labels match a pattern.
+let private readMetrics (cluster: Cluster) =
+    let pages = [ for number in 0..3 -> snd (cluster.Broker(number).Page "/metrics") ]
+
+    fun (pattern: string) -> [
+        for page in pages do
+            Regex.Matches(page, $@"(?m)^{pattern} (\S+)$")
+            |> Seq.sumBy (fun (found: Match) -> float found.Groups[1].Value)
+    ]
+
+/// Java and librdkafka must move within 20 s. The others may stay until they refresh their metadata.
 let private followingLoad (run: Run) =
     run.Start()
     List.iter run.Cluster.Start [ 2; 3 ]
-
-    let shareOfAdded (api: string) =
-        let counts () = [
-            for number in 0..3 -> run.Cluster.Broker(number).Metric $"tansu_requests_total{{api=\"{api}\"}}"
-        ]
-
-        let before = counts ()
-        Thread.Sleep 5000
-        let added = List.map2 (-) (counts ()) before
-        List.sum added[2..] / List.sum added
-
     Thread.Sleep 20_000
-    let shares = [ for api in [ "Produce"; "Fetch" ] -> api, shareOfAdded api ]
+    let before = readMetrics run.Cluster
+    Thread.Sleep 15_000
+    let after = readMetrics run.Cluster
     run.Settle()
 
-    // Half of all clients are of those two kinds, and half of their requests should move.
-    for api, share in shares do
-        for role in
-            run.Roles
-            |> List.filter (fun role -> Regex.IsMatch(role.Client, "^(java|librdkafka)"))
-            |> List.truncate 1 do
-            if share < 0.125 then
-                run.Checker.Report(
-                    role,
-                    $"and others send %.0f{100.0 * share}%% of {api} requests to the added brokers"
-                )
+    // The old librdkafka is left out, since its producer moves only with idempotence.
+    let moving =
+        run.Roles
+        |> List.filter (fun role -> Regex.IsMatch(role.Client, "^(java|librdkafka)(-848)?$"))
+        |> List.distinctBy _.Client
+
+    let require (role: Role) (brokers: int list) (least: float) (pattern: string) =
+        let counts =
+            List.map2 (fun (now: float) earlier -> now - earlier) (after pattern) (before pattern)
+
+        let share =
+            List.sumBy (fun number -> List.item number counts) brokers
+            / max 1.0 (List.sum counts)
+
+        let finding = $"finds %.0f{100.0 * share}%% of {pattern} on the brokers {brokers}"
+        run.Note $"{role.Name} {finding}"
+
+        if share < least then
+            run.Checker.Report(role, finding)
+
+    let recordsOf (direction: string) (roles: Role list) =
+        let clients = roles |> List.map _.Client |> String.concat "|"
+        $"tansu_topic_{direction}_records_total{{topic=\"(?:{clients})-(?:busy|slow|idle)\"}}"
+
+    for api, direction in [ "Produce", "in"; "Fetch", "out" ] do
+        let requests = $"tansu_requests_total{{api=\"{api}\"}}"
+
+        for role in List.truncate 1 moving do
+            // Half of all clients are of those two kinds, and half of their requests should move.
+            require role [ 2; 3 ] 0.125 requests
+            require role [ 2 ] 0.02 requests
+            require role [ 3 ] 0.02 requests
+
+        // The added brokers lead one or two of each topic's three partitions. Behind a shared address, a client's few
+        // connections may all return to the old brokers. Only the busy roles send enough records to compare.
+        if run.Cluster.Addresses = Separate && isNative then
+            for role in List.truncate 1 moving do
+                require role [ 2; 3 ] 0.25 (recordsOf direction moving)
+
+            for role in moving do
+                require role [ 2; 3 ] 0.05 (recordsOf direction [ role ])
 
 let private restart (stop: Cluster -> unit) (run: Run) =
     run.Start()
@@ -169,7 +201,7 @@ let private event name brokers layouts play = {
 
 let all = [
     {
-        event "rolling restart" 3 ((Postgres, Separate) :: everyAddress) rollingRestart with
+        event "rolling restart" 3 (everyAddress @ [ Postgres, Separate ]) rollingRestart with
             IsPlanned = true
     }
     { event "scaling" 3 everyAddress scaling with IsPlanned = true }

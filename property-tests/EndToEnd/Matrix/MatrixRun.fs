@@ -103,6 +103,8 @@ type Run(cell: string, cluster: Cluster, clients: Client list) =
     member _.Checker = checker
     member _.Roles = roles
     member _.Log = String.Join('\n', log)
+    /// Adds a line to the cell's log.
+    member _.Note(line: string) = note line
 
     member _.LongestPause(role: Role) =
         checker.LongestPause(role, readyAt, now ())
