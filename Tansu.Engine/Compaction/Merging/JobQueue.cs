@@ -40,18 +40,15 @@ internal sealed class JobQueue(ChunkRange[][] planned, IReadOnlyList<IMergeHelpe
     /// <summary>The number of jobs that run at a helper, or for null at this broker.</summary>
     public int RunningAt(IMergeHelper? helper) => _running.Count(running => running.Helper == helper);
 
-    /// <summary>The helper with the fewest jobs; null if all have this many.</summary>
-    public IMergeHelper? LeastBusyHelper(int most) =>
-        _helpers.MinBy(RunningAt) is { } helper && RunningAt(helper) < most ? helper : null;
+    /// <summary>The free helper with the fewest jobs; null if there is none.</summary>
+    public IMergeHelper? LeastBusyHelper(Func<IMergeHelper, bool> isFree) => _helpers.Where(isFree).MinBy(RunningAt);
 
     /// <summary>Whether this broker has the records of a job in memory.</summary>
     public bool IsUploadedHere(MergeJob job) => job.Uploader == helpers.Count;
 
-    /// <summary>The helper that has a job's records in memory; null if it has failed or has this many jobs.</summary>
-    public IMergeHelper? FreeUploader(MergeJob job, int most) =>
-        helpers.ElementAtOrDefault(job.Uploader) is { } helper && _helpers.Contains(helper) && RunningAt(helper) < most
-            ? helper
-            : null;
+    /// <summary>The helper that has a job's records in memory; null if it has failed.</summary>
+    public IMergeHelper? UploaderOf(MergeJob job) =>
+        helpers.ElementAtOrDefault(job.Uploader) is { } helper && _helpers.Contains(helper) ? helper : null;
 
     /// <summary>The next waiting job.</summary>
     public MergeJob Peek(Func<ChunkRange[], MergeJob> copy)

@@ -13,6 +13,7 @@ internal sealed class Merger(
     /// <summary>The most jobs whose segments are written, and whose commit is under way.</summary>
     private const int MostCommits = 8;
 
+    private readonly SlowHelpers _slowHelpers = new(options.TimeProvider);
     private TimeSpan _lastJobTook;
 
     /// <summary>The memory for the reads of a job beside others. Three such jobs fill the usual memory.</summary>
@@ -113,6 +114,7 @@ internal sealed class Merger(
                 }
 
                 var (ended, left) = (await queue.TakeEndedAsync(), queue.Count + 1);
+                _slowHelpers.Judge(ended);
                 MergedJob? merged = null;
                 if (await scope.Guard.TryAsync(async () => merged = await ended.Task) && merged is null)
                 {
@@ -182,8 +184,8 @@ internal sealed class Merger(
             }
 
             var readBytes = pace.IsHurried ? HurriedReadBytes : options.MemoryBytes;
-            var uploader = queue.FreeUploader(job, CompactorOptions.UsualMergeJobs);
-            var helper = uploader ?? (pace.IsHurried ? queue.LeastBusyHelper(CompactorOptions.UsualMergeJobs) : null);
+            var uploader = queue.UploaderOf(job) is { } found && IsFree(found) ? found : null;
+            var helper = uploader ?? (pace.IsHurried ? queue.LeastBusyHelper(IsFree) : null);
             var begun = options.TimeProvider.GetTimestamp();
             var ownJobs = helper is null || queue.IsUploadedHere(job) ? OwnJobs : queue.RunningAt(helper);
             var isOwnTurn = uploader is null && queue.RunningAt(null) < ownJobs;
@@ -206,6 +208,9 @@ internal sealed class Merger(
         }
 
         return true;
+
+        bool IsFree(IMergeHelper helper) => queue.RunningAt(helper) < CompactorOptions.UsualMergeJobs
+            && (options.IsUrgent() || !options.RetainsUnmerged || !_slowHelpers.Contains(helper));
 
         async Task<MergedJob?> MergeHereAsync(MergeJob job, long readBytes) =>
             await WriteAsync(scope, job, readBytes);

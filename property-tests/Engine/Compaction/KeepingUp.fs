@@ -163,6 +163,53 @@ let private sharing =
                     Expect.equal (counts.ObjectsWritten, asked.Value) (12L, 3) "segments, and jobs that were offered"
                 })
 
+        for seconds, expected in [ 0L, 12L; 2L, 1L ] do
+            testCaseTask $"the broker with the records gets {expected} jobs if each takes {seconds} s" (fun () ->
+                task {
+                    let space, passed = MemorySpace(), ref 0L
+                    let! one = openWith options 0L space
+                    let! other = openWith options 0L space
+                    let uploader = compactorWith (CompactorOptions()) kept other
+                    do! fill one
+
+                    let helper = {
+                        new IMergeHelper with
+                            member _.Id = one.replica.WriterId
+                            member _.CleanAsync(_, _) = failtest "no job cleans"
+
+                            member _.MergeAsync job =
+                                Interlocked.Add(&passed.contents, seconds) |> ignore
+                                uploader.HelpAsync(job, none)
+                    }
+
+                    let clock = {
+                        new TimeProvider() with
+                            override _.TimestampFrequency = 1L
+                            override _.GetTimestamp() = Interlocked.Read &passed.contents
+                    }
+
+                    let leisurely =
+                        CompactorOptions(
+                            MemoryBytes = 2400L,
+                            MostRest = TimeSpan.FromHours 1.0,
+                            ClaimLease = TimeSpan.FromSeconds 1.0,
+                            RetainsUnmerged = true,
+                            TimeProvider = clock,
+                            Limits = { CompactionLimits.Default with MergeWidth = 100 }
+                        )
+
+                    let others = Func<Collections.Generic.IReadOnlyList<_>>(fun () -> [| helper |])
+                    let cleanupOf = Func<_, _>(fun _ -> ValueSome kept)
+
+                    let! counts =
+                        pass (Compactor(one.replica, one.reader, one.log, one.blobs, cleanupOf, leisurely, others))
+
+                    Expect.equal
+                        (uploader.Counts.JobsForOthers, counts.ChunksReplaced)
+                        (expected, 12L)
+                        "jobs and chunks"
+                })
+
         testCaseTask "a broker whose clock is behind names its segments so that the shard takes them" (fun () ->
             task {
                 let space = MemorySpace()
