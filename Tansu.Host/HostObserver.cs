@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Tansu.Adapters.Memory;
 using Tansu.Broker.Core;
 using Tansu.Broker.Handlers;
 using Tansu.Broker.Network;
@@ -71,7 +72,8 @@ internal sealed class HostObserver(
     public override void OnServing(BrokerCore broker, ApiTable apis)
     {
         var (charts, bound) = (WebWiring.ChartsOf(broker, apis), broker.Settings.Listeners);
-        _running = [_surveys.Sampler.Start(broker.TimeProvider), charts];
+        var hugeArrays = HugeArrays.Watch(heapBytes, broker.Cluster.Cache.SuspendRetaining);
+        _running = [_surveys.Sampler.Start(broker.TimeProvider), charts, hugeArrays];
         _surveys.Surveyor.Start();
         charts.Start();
         var console = broker.Settings.Get(BrokerFlags.WebConsole) && port is not null

@@ -62,6 +62,7 @@ public sealed class RequestArrays(long maxUnusedBytes)
             return ArrayPool<byte>.Shared.Rent(length);
         }
 
+        HugeArrays.Announce(length);
         var rounded = (int)Rounded(length);
         lock (_lock)
         {

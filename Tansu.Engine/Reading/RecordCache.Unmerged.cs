@@ -12,6 +12,9 @@ public sealed partial class RecordCache
     /// <summary>Spare memory stays for this many sweeps, which span a busy maintenance run.</summary>
     private const int MaxSpareSweeps = 30;
 
+    /// <summary>A suspension lasts for this many sweeps, so that it also covers the merging of huge records.</summary>
+    private const int SuspendedSweeps = 120;
+
     /// <summary>The regions that have left the ring because of their unmerged records, the oldest first.</summary>
     private readonly List<Region> _retained = [];
 
@@ -20,6 +23,7 @@ public sealed partial class RecordCache
     private long _retainedBytes;
     private int _retainedBlocks;
     private long _sweeps;
+    private long _suspendedUntilSweep;
 
     /// <summary>Returns the most bytes of retained regions and spare memory; null retains nothing.</summary>
     public Func<long>? RetainedLimit { get; init; }
@@ -30,7 +34,18 @@ public sealed partial class RecordCache
     /// <summary>Called when a region is added. Must not block or throw.</summary>
     internal Action? OnGrown { get; set; }
 
-    private long RetainedLimitBytes => Math.Max(0, RetainedLimit?.Invoke() ?? 0);
+    private long RetainedLimitBytes => _sweeps < _suspendedUntilSweep ? 0 : Math.Max(0, RetainedLimit?.Invoke() ?? 0);
+
+    /// <summary>Gives the memory beyond the capacity back to the heap at once, and retains none for a while.</summary>
+    public void SuspendRetaining()
+    {
+        lock (_lock)
+        {
+            _suspendedUntilSweep = _sweeps + SuspendedSweeps;
+            ReleaseRetained([]);
+            DropSpares();
+        }
+    }
 
     /// <summary>
     /// Releases the regions whose records are merged, and returns unused memory to the system. Call it at most once per

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Runtime.CompilerServices;
+using Tansu.Adapters.Memory;
 using Tansu.Adapters.Threads;
 
 namespace Tansu.Adapters.Stores;
@@ -154,6 +155,7 @@ internal sealed class S3Client : IAsyncDisposable
         {
             using var reply = await BeginGetAsync(key, position, bytes, token).ConfigureAwait(false);
             _transport.ExpectDownload(reply.ContentLength);
+            HugeArrays.Announce(reply.ContentLength);
             var content = GC.AllocateUninitializedArray<byte>(checked((int)reply.ContentLength));
             await reply.Content.ReadExactlyAsync(content, token).ConfigureAwait(false);
             return (S3Content?)new S3Content(content, reply.Length, reply.ETag, reply.LastModified);

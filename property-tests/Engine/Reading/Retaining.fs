@@ -155,6 +155,24 @@ let private retaining =
             Expect.equal one.Arrays 20 "arrays"
             Expect.isFalse (one.Sweep 15) "spare memory at the end")
 
+        testCase "gives its memory to huge records at once, and retains again later" (fun () ->
+            let one = Retainer 100_000L
+            one.Write [ 1..20 ]
+
+            do
+                use _ =
+                    Tansu.Adapters.Memory.HugeArrays.Watch(0L, fun () -> one.Cache.SuspendRetaining())
+
+                Tansu.Adapters.Memory.RequestArrays(0L).Rent 17_000_000 |> ignore
+
+            Expect.equal (one.Cached, one.Cache.RetainedBytes) ([ 17..20 ], 0L) "at once"
+            one.Write [ 21..40 ]
+            Expect.equal one.Cached [ 37..40 ] "while suspended"
+            one.Merge [ 1..40 ]
+            one.Sweep 120 |> ignore
+            one.Write [ 41..60 ]
+            Expect.equal one.Cached [ 41..60 ] "later")
+
         testCase "releases records that are never merged" (fun () ->
             let one = Retainer 100_000L
             one.Write [ 1..20 ]
