@@ -13,6 +13,9 @@ internal sealed class Merger(
     /// <summary>The most jobs whose segments are written, and whose commit is under way.</summary>
     private const int MostCommits = 8;
 
+    /// <summary>The usual speed of a job that reads from an object store.</summary>
+    private const double StoreBytesPerSecond = 20e6;
+
     private readonly SlowHelpers _slowHelpers = new(options.TimeProvider);
     private TimeSpan _lastJobTook;
 
@@ -135,7 +138,10 @@ internal sealed class Merger(
                 }
 
                 _lastJobTook = options.TimeProvider.GetElapsedTime(ended.Begun);
-                scope.Worked += _lastJobTook;
+
+                // The time that memory saves must not go into a second merge, which would read and write all again.
+                var fromStore = TimeSpan.FromSeconds(ended.Job.Bytes / StoreBytesPerSecond);
+                scope.Worked += options.RetainsUnmerged && fromStore > _lastJobTook ? fromStore : _lastJobTook;
                 await pace.RestAsync(scope, _lastJobTook, left);
             }
 

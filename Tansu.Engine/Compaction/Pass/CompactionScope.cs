@@ -131,7 +131,7 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>The latest time by which this pass collects garbage, in milliseconds since 1970.</summary>
     public long CollectsAsOfMs { get; set; } = long.MaxValue;
 
-    /// <summary>The sum of the times that the jobs of this pass took.</summary>
+    /// <summary>The sum of the times that the jobs of this pass took, or would take from the store.</summary>
     public TimeSpan Worked { get; set; }
 
     /// <summary>Whether records may expire now.</summary>

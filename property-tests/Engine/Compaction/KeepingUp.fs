@@ -288,17 +288,30 @@ let private planning =
             if place one 0 <> place other 0 then
                 Expect.equal (place one 0 < place other 0) (one.CompareTo other < 0) "topics")
 
-        for name, busyAfter, expected in
+        for name, busyAfter, retains, expected in
             [
-                "with time merges", TimeSpan.MaxValue, 1
-                "that is busy leaves", TimeSpan.MinValue, 8
+                "with time merges", TimeSpan.FromMilliseconds 1.0, false, 1
+                "that is busy leaves", TimeSpan.MinValue, false, 8
+                "that would be busy without its memory leaves", TimeSpan.FromMilliseconds 1.0, true, 8
             ] do
             testCaseTask $"a pass {name} chunks of 64 KiB" (fun () ->
                 task {
                     let! one = openMember (MemorySpace())
 
-                    let compactor =
-                        compactorWith (CompactorOptions(BusyAfter = busyAfter, MostRest = TimeSpan.Zero)) kept one
+                    let stopped = {
+                        new TimeProvider() with
+                            override _.GetTimestamp() = 0L
+                    }
+
+                    let timed =
+                        CompactorOptions(
+                            BusyAfter = busyAfter,
+                            MostRest = TimeSpan.Zero,
+                            RetainsUnmerged = retains,
+                            TimeProvider = stopped
+                        )
+
+                    let compactor = compactorWith timed kept one
 
                     for _ in 1..8 do
                         do! appendLarge one (partition 0) 65_536
