@@ -117,7 +117,11 @@ internal sealed class Merger(
                 }
 
                 var (ended, left) = (await queue.TakeEndedAsync(), queue.Count + 1);
-                _slowHelpers.Judge(ended);
+                if (options.RetainsUnmerged)
+                {
+                    _slowHelpers.Judge(ended);
+                }
+
                 MergedJob? merged = null;
                 if (await scope.Guard.TryAsync(async () => merged = await ended.Task) && merged is null)
                 {
@@ -216,7 +220,7 @@ internal sealed class Merger(
         return true;
 
         bool IsFree(IMergeHelper helper) => queue.RunningAt(helper) < CompactorOptions.UsualMergeJobs
-            && (options.IsUrgent() || !options.RetainsUnmerged || !_slowHelpers.Contains(helper));
+            && (options.IsUrgent() || !_slowHelpers.Contains(helper));
 
         async Task<MergedJob?> MergeHereAsync(MergeJob job, long readBytes) =>
             await WriteAsync(scope, job, readBytes);
