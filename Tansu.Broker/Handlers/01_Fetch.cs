@@ -123,7 +123,9 @@ internal sealed class FetchHandler(
                 RedirectMoved(context, request.RackId, scope);
             }
 
-            var response = await ReadAsync(context, reader);
+            // Kafka's old leader would have rejected the fetch. The client's next one needs no wait, and so is served.
+            var isOutdated = hasWaited && MayHaveAskedNewLeader(context, request.RackId, scope) && reader.IsReady();
+            var response = await ReadAsync(context, reader, hasRecords: !isOutdated);
             hints.AddTo(context, response, context.Version >= FirstVersionWithTopicIds);
             return response;
         }
@@ -145,22 +147,29 @@ internal sealed class FetchHandler(
 
     private static void RedirectMoved(LeaderMoves moves, string rack, List<FetchPartition> partitions)
     {
-        bool HasMoved(ISettledLeaders settled, FetchPartition partition) =>
-            partition.Topic is { } topic && settled.IsElsewhere(topic, partition.Key.Partition, rack);
-
-        if (moves.TryRedirect(settled => partitions.Exists(partition => HasMoved(settled, partition))) is { } found)
+        if (moves.TryRedirect(HasAnyMoved(partitions, rack)) is { } found)
         {
-            partitions.FindAll(partition => HasMoved(found, partition)).ForEach(static moved => moved.Redirect());
+            partitions.FindAll(partition => HasMoved(found, partition, rack)).ForEach(static moved => moved.Redirect());
         }
     }
 
+    private bool MayHaveAskedNewLeader(RequestContext context, string rack, FetchScope scope) =>
+        context.Connection.Has(Quirk.FetchesFromBothLeaders)
+        && leaders.MayLeadElsewhere(context, HasAnyMoved(scope.Partitions, rack));
+
+    private static Func<ISettledLeaders, bool> HasAnyMoved(List<FetchPartition> partitions, string rack) =>
+        settled => partitions.Exists(partition => HasMoved(settled, partition, rack));
+
+    private static bool HasMoved(ISettledLeaders settled, FetchPartition partition, string rack) =>
+        partition.Topic is { } topic && settled.IsElsewhere(topic, partition.Key.Partition, rack);
+
     /// <summary>Holds the memory for reading until the client has taken the response.</summary>
-    private async ValueTask<FetchResponse> ReadAsync(RequestContext context, FetchReader reader)
+    private async ValueTask<FetchResponse> ReadAsync(RequestContext context, FetchReader reader, bool hasRecords)
     {
         context.DisposeAfterReply(reader.Lease);
 
         // Above its quota a fetch gets no memory, and so reads no records. Kafka's response is empty too.
-        var mayRead = reader.TryReserveQuota();
+        var mayRead = hasRecords && reader.TryReserveQuota();
         try
         {
             while (true)

@@ -69,6 +69,21 @@ internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
         }
     }
 
+    /// <summary>Whether Metadata may name another leader. Before the leaders have settled, any may move.</summary>
+    public bool MayLeadElsewhere(RequestContext context, Func<ISettledLeaders, bool> hasMoved)
+    {
+        if (cluster.IsOnlyAddress(context.Connection.Listener))
+        {
+            return false;
+        }
+
+        lock (_lock)
+        {
+            Observe();
+            return !Balancing.isSettled(Now, _stability) || (Look(context).Leaders is { } found && hasMoved(found));
+        }
+    }
+
     private int ObserveIfDue() => _observedAt > Now - ObserveEvery ? Balancing.changes(_stability) : Observe();
 
     private (int Change, Leaders? Leaders) Look(RequestContext context)

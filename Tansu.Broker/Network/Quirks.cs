@@ -89,6 +89,10 @@ internal enum Quirk
     /// <summary>KafkaJS keeps a read replica that has left for five minutes, and reads nothing meanwhile.</summary>
     /// <remarks>Test: <c>KafkaJS is sent to no replica</c>.</remarks>
     KeepsDepartedReplicas = 1 << 18,
+
+    /// <summary>Platformatic asks a new leader while it waits at the old one, and delivers both results.</summary>
+    /// <remarks>Scenario in <c>Elasticity.fs</c>: <c>a long poll at a former leader is empty</c>.</remarks>
+    FetchesFromBothLeaders = 1 << 19,
 }
 
 /// <summary>The facts by which a connection's client library is recognized.</summary>
@@ -100,24 +104,30 @@ internal readonly partial record struct ClientTraits(string? Software)
     private const Quirk OfJava = Quirk.KeepsUnknownTopicIds | Quirk.NeverRetriesCommits;
     private const Quirk OfKafkaJs = Quirk.LosesPartialSends | Quirk.KeepsDepartedBrokers | Quirk.KeepsDepartedReplicas;
 
+    private const short FetchVersionOfPlatformatic = 17;
+
     /// <summary>The quirks that the first <c>client.id</c> suggests; null before the first request.</summary>
     private Quirk? OfId { get; init; }
 
     /// <summary>Whether a request had a version that KafkaJS never uses. That client names no software.</summary>
     private bool IsNotKafkaJs { get; init; }
 
+    /// <summary>Whether a fetch had Platformatic's version. Its connections for fetches name no software.</summary>
+    private bool HasRecentFetch { get; init; }
+
     /// <summary>Adds the facts of a request's header.</summary>
     public ClientTraits With(short apiKey, short version, string? clientId) => this with
     {
         OfId = OfId ?? (NamesLibrdkafka(clientId) ? OfLibrdkafka : Has(clientId, "-StreamThread-") ? OfJava : 0),
         IsNotKafkaJs = IsNotKafkaJs || (VersionOfKafkaJs(apiKey) ?? version) != version,
+        HasRecentFetch = HasRecentFetch || (apiKey == FetchRequest.ApiKey && version >= FetchVersionOfPlatformatic),
     };
 
     /// <summary>Decides the connection's quirks.</summary>
     public Quirk Quirks() => Software switch
     {
         null => Quirk.FailsWhenMoved | Quirk.FetchesAfterRejectedJoin | Quirk.HangsOnRecordsAfterRedirect
-            | (OfId ?? 0) | (IsNotKafkaJs ? 0 : OfKafkaJs),
+            | (OfId ?? 0) | (IsNotKafkaJs ? 0 : OfKafkaJs) | (HasRecentFetch ? Quirk.FetchesFromBothLeaders : 0),
         _ when NamesLibrdkafka(Software) => OfLibrdkafka | Quirk.NeedsAliases | Quirk.HangsBeforeSendingOffsets
             | Quirk.SkipsRefreshAfterHint | Quirk.RetriesWithoutIdempotence
             | (MayPredate(Software, new Version(2, 8)) ? 0 : Quirk.FollowsHintsWithoutError)

@@ -75,6 +75,42 @@ let private consumerFollows (software: string) (errors: int) (fleet: Fleet) =
         Expect.equal rejected errors "a consumer that stays gets an error in each round"
     }
 
+/// Returns whether a long poll and the fetch after it have records, when one arrives during the poll.
+let private pollAt (fleet: Fleet) (version: int) (broker: int) (partition: int) (offset: int64) =
+    task {
+        let! metadata = metadataAt (fleet.Connect 1) 12
+        let fetch = Requests.fetch false (TimeSpan.FromSeconds 5.0) 1000 "t" partition offset
+        fetch.Topics[0].TopicId <- metadata.Topics[0].TopicId
+        let client = fleet.Connect broker
+        let poll = client.Send<_, FetchResponse>(timeout, version, fetch)
+        do! fleet.Sleep 200
+        do! expect ErrorCode.None ((fleet.Connect broker).Send<_, ProduceResponse>(timeout, 7, batchOf -1L partition 0))
+        let! polled = poll
+        let! next = client.Send<_, FetchResponse>(timeout, version, fetch)
+        Expect.equal (Clients.Errors.firstIn polled) ErrorCode.None "the poll's error"
+        return [ for one in [ polled; next ] -> one.Responses[0].Partitions[0].Records.Length > 0 ]
+    }
+
+let private formerLeaderIsEmpty (fleet: Fleet) =
+    task {
+        let! before = leadersAt fleet 1
+        List.iter fleet.Start [ 3; 4 ]
+        do! fleet.Sleep 2000
+        let! after = leadersAt fleet 1
+        let moved = partitions |> List.find (fun one -> before[one] <> after[one])
+        let! early = pollAt fleet 17 before[moved] moved 0L
+        Expect.equal early [ false; true ] "before the leaders have settled"
+        do! fleet.Sleep 6000
+        let! late = pollAt fleet 17 before[moved] moved 1L
+        Expect.equal late [ false; true ] "after they have settled"
+        let! ofOthers = pollAt fleet 12 before[moved] moved 2L
+        Expect.equal ofOthers [ true; true ] "another client"
+        let! _ = pollAt fleet 17 after[moved] moved 3L
+        do! fleet.Sleep 6000
+        let! atLeader = pollAt fleet 17 after[moved] moved 4L
+        Expect.equal atLeader [ true; true ] "at the new leader"
+    }
+
 let private orderIsKept (fleet: Fleet) =
     task {
         let! client, moved, _ = afterGrowth fleet "apache-kafka-java" "4.4.0"
@@ -314,6 +350,7 @@ let private scenarios: (string * (int -> Fleet) * (Fleet -> Task<unit>)) list =
         "other producers stay", connected 2, producerFollows "sarama 1.45.0" true (false, false)
         "Java's consumer moves", connected 2, consumerFollows "apache-kafka-java" 4
         "other consumers stay", connected 2, consumerFollows "sarama" 0
+        "a long poll at a former leader is empty", connected 2, formerLeaderIsEmpty
         "a first batch stays, and later ones keep their order", connected 2, orderIsKept
         "records with acks=0 are stored", connected 2, withoutAcks
         "a producer that does not move is served", connected 2, stubbornProducer
