@@ -79,7 +79,10 @@ let private consumerFollows (software: string) (errors: int) (fleet: Fleet) =
 let private pollAt (fleet: Fleet) (version: int) (broker: int) (partition: int) (offset: int64) =
     task {
         let! metadata = metadataAt (fleet.Connect 1) 12
-        let fetch = Requests.fetch false (TimeSpan.FromSeconds 5.0) 1000 "t" partition offset
+
+        let fetch =
+            Requests.fetch false (TimeSpan.FromSeconds 5.0) 1000 "t" partition offset
+
         fetch.Topics[0].TopicId <- metadata.Topics[0].TopicId
         let client = fleet.Connect broker
         let poll = client.Send<_, FetchResponse>(timeout, version, fetch)
@@ -88,7 +91,10 @@ let private pollAt (fleet: Fleet) (version: int) (broker: int) (partition: int) 
         let! polled = poll
         let! next = client.Send<_, FetchResponse>(timeout, version, fetch)
         Expect.equal (Clients.Errors.firstIn polled) ErrorCode.None "the poll's error"
-        return [ for one in [ polled; next ] -> one.Responses[0].Partitions[0].Records.Length > 0 ]
+
+        return [
+            for one in [ polled; next ] -> one.Responses[0].Partitions[0].Records.Length > 0
+        ]
     }
 
 let private formerLeaderIsEmpty (fleet: Fleet) =
