@@ -240,6 +240,7 @@ let check arguments =
         (scenarios
          @ Waking.scenarios
          @ MergingFromMemory.scenarios
+         @ SharedCleaning.scenarios
          @ SleepingYear.shortScenarios)
         arguments
 

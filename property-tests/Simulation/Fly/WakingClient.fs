@@ -52,10 +52,45 @@ type internal WakingClient(cluster: SleepingCluster, broker: SleepingBroker) =
         while found.MoveNext() do
             let batch = batches.Slice(found.Current.Position, found.Current.TotalLength)
 
-            for _, record in RecordsSamples.readWithOffsets (batch.ToArray()) do
-                values.Add(Encoding.UTF8.GetString record.Value.Value)
+            if not found.Current.Header.IsControl then
+                for record in RecordsSamples.read (batch.ToArray()) do
+                    values.Add(Encoding.UTF8.GetString record.Value.Value)
 
         values
+
+    /// Repeats the request while the previous transaction of its id is still ending.
+    let rec initialize (request: InitProducerIdRequest) =
+        task {
+            let! response = wire.Send<_, InitProducerIdResponse>(timeout, 4, request)
+
+            if Requests.errorOf response = ErrorCode.ConcurrentTransactions then
+                do! cluster.Sleep 0.1
+                return! initialize request
+            else
+                succeeds response
+                return response
+        }
+
+    /// Begins a transaction with one record, whose key is the transactional id. Its timeout is ten minutes.
+    let beginTransaction (topic: string) (id: string) (value: string) =
+        task {
+            let request = Requests.initProducerId id (TimeSpan.FromMinutes 10.0) (-1L, -1s)
+            let! given = initialize request
+            let producer = given.ProducerId, given.ProducerEpoch
+            let request = Requests.addPartitions id producer [ topic, 0 ]
+            let! _ = wire.Send<_, AddPartitionsToTxnResponse>(timeout, 3, request)
+
+            let builder =
+                RecordBatchBuilder(
+                    ProducerId = given.ProducerId,
+                    ProducerEpoch = given.ProducerEpoch,
+                    BaseSequence = 0,
+                    IsTransactional = true
+                )
+
+            do! produce id topic (batchOf builder id value)
+            return producer
+        }
 
     member _.Close() = wire.Close()
 
@@ -88,22 +123,17 @@ type internal WakingClient(cluster: SleepingCluster, broker: SleepingBroker) =
         }
 
     /// Leaves a transaction with one record open. Its timeout is ten minutes.
-    member _.Abandon(topic: string, id: string) : Task =
+    member _.Abandon(topic: string, id: string) : Task = beginTransaction topic id id
+
+    /// Commits or aborts a transaction with one record, whose key is the transactional id.
+    member _.Transact(topic: string, id: string, value: string, isCommit: bool) : Task =
         task {
-            let request = Requests.initProducerId id (TimeSpan.FromMinutes 10.0) (-1L, -1s)
-            let! given = wire.Send<_, InitProducerIdResponse>(timeout, 4, request)
-            let request = Requests.addPartitions id (given.ProducerId, 0s) [ topic, 0 ]
-            let! _ = wire.Send<_, AddPartitionsToTxnResponse>(timeout, 3, request)
+            let! producer = beginTransaction topic id value
 
-            let builder =
-                RecordBatchBuilder(
-                    ProducerId = given.ProducerId,
-                    ProducerEpoch = 0s,
-                    BaseSequence = 0,
-                    IsTransactional = true
-                )
+            let! response =
+                wire.Send<_, EndTxnResponse>(timeout, 3, Requests.endTxn id producer isCommit)
 
-            do! produce id topic (batchOf builder id id)
+            succeeds response
         }
 
     member _.Commit(group: string, topic: string) : Task =
@@ -128,17 +158,20 @@ type internal WakingClient(cluster: SleepingCluster, broker: SleepingBroker) =
             return response.Topics[0].Partitions[0].CommittedOffset >= 0L
         }
 
-    /// Returns the values of a topic without gaps.
+    /// Returns the values of a topic, also those of aborted transactions.
     member _.ReadAll(topic: string) =
         task {
             let values = ResizeArray<string>()
             let! last = offsetAt false topic -1L
+            let mutable next = 0L
 
-            while int64 values.Count < last do
-                let request = Requests.fetch false timeout 1_000_000 topic 0 (int64 values.Count)
+            while next < last do
+                let request = Requests.fetch false timeout 1_000_000 topic 0 next
                 let! response = wire.Send<_, FetchResponse>(timeout, 12, request)
                 succeeds response
-                values.AddRange(valuesOf (response.Responses[0].Partitions[0].Records.Joined()))
+                let batches = response.Responses[0].Partitions[0].Records.Joined()
+                values.AddRange(valuesOf batches)
+                next <- RecordBatches(batches).EndOffset()
 
             return List.ofSeq values
         }
