@@ -72,6 +72,9 @@ type Collect =
     static member Dictionary<'Key, 'Value>(items: ('Key * 'Value) array) =
         ImmutableDictionary<'Key, 'Value>.Empty.SetItems [ for key, value in items -> KeyValuePair(key, value) ]
 
+    static member Mutable<'Key, 'Value when 'Key: equality>(items: ('Key * 'Value) array) =
+        Dictionary<'Key, 'Value> [ for key, value in items -> KeyValuePair(key, value) ]
+
 /// Makes a value with every field filled, and one or two items in every collection. `mend` gets each part, and makes
 /// it keep the rules that its type does not tell.
 let any<'Value> (mend: obj -> obj) (random: Random) : 'Value =
@@ -118,6 +121,8 @@ let any<'Value> (mend: obj -> obj) (random: Random) : 'Value =
             collect "Map" (FSharpType.MakeTupleType parts)
         elif isA typedefof<ImmutableDictionary<int, int>> then
             collect "Dictionary" (FSharpType.MakeTupleType parts)
+        elif isA typedefof<Dictionary<int, int>> then
+            collect "Mutable" (FSharpType.MakeTupleType parts)
         elif FSharpType.IsTuple kind then
             FSharpValue.MakeTuple(Array.map make parts, kind)
         elif Array.isEmpty (formsOf kind) then

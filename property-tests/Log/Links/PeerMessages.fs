@@ -5,6 +5,7 @@ module Tansu.PropertyTests.Replica.PeerMessages
 open System
 open Expecto
 open Tansu.Adapters.Links
+open Tansu.Client.Operations
 open Tansu.Domain
 open Tansu.Engine.Compaction
 open Tansu.Engine.Reading
@@ -101,6 +102,34 @@ let private failedAddition (random: Random) =
     Expect.equal (answerAfter producer archived (ended.StartTimeMs + 1L)) 1uy "archived after the start"
     Expect.equal (answerAfter producer archived ended.StartTimeMs) 0uy "archived before the start"
 
+let private asJson (message: 'Message) =
+    OperationJson.Read<'Message>(OperationJson.Write message)
+
+let private surveyQuestions (random: Random) =
+    let questions: SurveyQuestion list = [
+        SurveyQuestion.Problems()
+        any<SurveyQuestion.Top> id random
+        any<SurveyQuestion.Connections> id random
+        SurveyQuestion.Warnings()
+        SurveyQuestion.Cost()
+        SurveyQuestion.Support()
+        any<SurveyQuestion.Close> id random
+    ]
+
+    let kinds = typeof<SurveyQuestion>.GetNestedTypes()
+
+    Expect.equal
+        (set [ for one in questions -> one.GetType().Name ])
+        (set [ for one in kinds -> one.Name ])
+        "all questions"
+
+    for sent in questions do
+        let arrived =
+            SurveyQuestion.FromWire(asJson (sent.ToWire() :> ClusterOperation) :?> Survey)
+
+        Expect.equal (arrived.GetType()) (sent.GetType()) "the question"
+        expectArrived [] arrived sent
+
 let tests =
     testList "messages between brokers" [
         travels<MergeJob> [ "Uploader" ] (fun job -> MergeMessages.DecodeJob(ReadOnlyMemory(MergeMessages.Encode job)))
@@ -134,6 +163,9 @@ let tests =
             let dialects = Dialects("2", "1")
             Greetings.ReadHello(ReadOnlyMemory(Greetings.Hello(dialects, card)), dialects))
 
+        travels<SurveyReport> [] asJson
+        travels<LoadReport> [] asJson
+        forRandomValues "any question of a survey arrives as it was sent" surveyQuestions
         forRandomValues "any header of a log's message arrives as it was sent" logHeader
         forRandomValues "any question about a failed addition arrives as it was sent" failedAddition
 
