@@ -60,6 +60,9 @@ type ScriptedLog(inner: IEventLog) as this =
     /// Runs before every read of a payload.
     member val BeforePayload: unit -> Task = (fun () -> Task.CompletedTask) with get, set
 
+    /// The error behind the last unknown outcome.
+    member val AppendError: exn = null with get, set
+
     /// Number of reads of heads.
     member _.Reads = Volatile.Read &reads
 
@@ -82,6 +85,7 @@ type ScriptedLog(inner: IEventLog) as this =
 
     interface IEventLog with
         member _.Name = inner.Name
+        member _.AppendError = this.AppendError
 
         member _.TryAppendAsync(number, head, payload, cancellationToken) =
             Interlocked.Increment &appends |> ignore

@@ -23,6 +23,7 @@ let tests =
         LinkedShares.tests
         Trimmed.tests
         UnknownOutcomes.tests
+        Retrying.tests
         WithoutRoom.tests
         MassFailures.tests
         Reading.tests
@@ -47,6 +48,7 @@ let tests =
         WithoutPower.tests
         GarbageGrace.tests
         SlowGarbage.tests
+        Collecting.tests
         Erasing.tests
         LinkedFiles.tests
         LeavingSpace.tests

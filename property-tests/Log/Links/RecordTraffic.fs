@@ -5,6 +5,7 @@ open System
 open System.Threading
 open System.Threading.Tasks
 open Expecto
+open Tansu.Adapters.Stores
 open Tansu.Adapters.Threads
 open Tansu.Domain
 open Tansu.Log
@@ -68,6 +69,34 @@ let private slowDatabase =
 let tests =
     testList "record traffic" [
         slowDatabase
+
+        onObjectStore "a broker uploads again if its forwarded object has become too old for the writer" (fun fleet ->
+            task {
+                let! writer, _ = fleet.Join "a"
+                let! second, links = fleet.Join "b"
+                let! _ = append second (partition 1) 1
+                let gate, appends = TaskCompletionSource(), writer.log.Appends
+                let sinceMs = DateTimeOffset.UtcNow.AddMinutes(1.0).ToUnixTimeMilliseconds()
+                writer.log.Script [ ScriptedLog.After gate.Task ]
+
+                let collecting =
+                    writer.replica.SubmitAsync(ShardCommand.CollectObjects sinceMs, Payload.None, patience)
+
+                do! eventually "the collection is under way" (fun () -> writer.log.Appends > appends)
+                let sentBytes = links.SentBytes
+                let producing = submit second 2_000_000
+                do! eventually "the object's name is forwarded" (fun () -> links.SentBytes > sentBytes)
+                gate.SetResult()
+                let! _ = Task.WhenAll(collecting, producing)
+                let name = (stateOf second).Chunks[0].Source.ObjectName
+                let _, namedMs = DataObjectName.TryGetTime("shard-0", name)
+                Expect.isGreaterThanOrEqual namedMs sinceMs "the time in the object's name"
+
+                let! records =
+                    second.reader.ReadAsync(stateOf second, 0L, 1, true, CancellationToken.None)
+
+                Expect.isGreaterThan records.Length 2_000_000 "the batch"
+            })
 
         for case, writerRack, rack, objects in
             [
