@@ -55,6 +55,11 @@ let tests =
         TransactionalCommits.tests
         TransactionLaws.tests
         TransactionWatches.tests
+        Memberships.tests
+        OffsetRaces.tests
+        ResetLimits.tests
+        GroupInputs.tests
+        TransactionEpochs.tests
         Producers.Responses.tests
         Standby.Pairs.tests
     ]
