@@ -45,6 +45,9 @@ let tests =
         Assignments.tests
         ConsumerHeartbeats.tests
         Migrations.tests
+        ConsumerMembers.tests
+        ConsumerTopics.tests
+        MixedGroups.tests
         ShareLaws.tests
         ShareHoldings.tests
         SharePauses.tests

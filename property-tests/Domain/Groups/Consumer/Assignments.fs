@@ -108,4 +108,21 @@ let tests =
             let one place : Assignee = { Name = ""; Topics = [| place |]; Current = [||] }
             let members = Array.init 1000 (fun number -> one (min number 1))
             Expect.equal (Assignors.uniform topics members |> Array.sumBy Array.length) 6000 "all partitions"
+
+        testCase "uniform stops looking for moves after a million steps"
+        <| fun () ->
+            // The first member has 1000 partitions that no other may take. Each costs one step for each other member.
+            let topics = [| found "t" 1 1000; found "u" 2 4 |]
+            let one place current : Assignee = { Name = ""; Topics = [| place |]; Current = current }
+            let holder = one 1 (Array.init 4 (GroupGiven.key 2))
+
+            for others, kept in [ 999, 1; 1000, 4 ] do
+                let members = [| one 0 [||]; holder; yield! Array.create (others - 1) (one 1 [||]) |]
+                Expect.equal (Assignors.uniform topics members).[1].Length kept "the partitions that stay"
+
+        testCase "uniform leaves a member the start of its target, and deals the rest to equal newcomers in turn"
+        <| fun () ->
+            let one count : Assignee = { Name = ""; Topics = [| 0 |]; Current = Array.init count (GroupGiven.key 1) }
+            let targets = Assignors.uniform [| found "t" 1 6 |] [| one 6; one 0; one 0 |]
+            Expect.equal (Array.map numbersOf targets) [| [ 0; 1 ]; [ 2; 4 ]; [ 3; 5 ] |] "the targets"
     ]
