@@ -54,6 +54,9 @@ let tests =
         ShareOutages.tests
         TaskAssignments.tests
         StreamsHeartbeats.tests
+        StreamsLayouts.tests
+        StreamsMembers.tests
+        TaskMoves.tests
         Transactions.tests
         TransactionalCommits.tests
         TransactionLaws.tests

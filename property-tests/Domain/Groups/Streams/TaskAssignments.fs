@@ -116,4 +116,18 @@ let tests =
             let targets = sticky (set [ orphan ]) 1 members
             Expect.equal targets[1].Active (set [ orphan ]) "promoted"
             Expect.equal targets[0].Standby (set [ orphan ]) "the new standby task"
+
+        testCase "new standby tasks go to the least loaded members"
+        <| fun () ->
+            let members = Array.init 3 (fun place -> assignee place [] [])
+            let targets = sticky (set (List.init 6 (taskOf 0))) 1 members
+            Expect.allEqual (targets |> Array.map _.Standby.Count) 2 "even"
+
+        testCase "evenly spread standby tasks stay where they are"
+        <| fun () ->
+            for shift in [ 1; 2 ] do
+                let members =
+                    Array.init 3 (fun place -> assignee place [ taskOf 0 place ] [ taskOf 0 ((place + shift) % 3) ])
+
+                Expect.equal (sticky (set (List.init 3 (taskOf 0))) 1 members) (Array.map _.Previous members) "the same"
     ]
