@@ -52,6 +52,10 @@ let tests =
         ShareHoldings.tests
         SharePauses.tests
         ShareOutages.tests
+        ShareHeartbeats.tests
+        ShareOffsets.tests
+        ShareVerdicts.tests
+        ShareFetches.tests
         TaskAssignments.tests
         StreamsHeartbeats.tests
         StreamsLayouts.tests
