@@ -120,6 +120,20 @@ let tests =
                 agree shared
                 Array.iter agree lists
 
+        testCase "copies only the chunks near a change"
+        <| fun () ->
+            let list, _ = appended (Random 1) 5000 (ChunkList.Empty, ImmutableList<Chunk>.Empty)
+            let chunk = list.Last
+
+            let adding =
+                Check.allocatedBy (fun () ->
+                    Seq.fold (fun (list: ChunkList) _ -> list.Add chunk) list [ 1..640 ] |> ignore)
+
+            Expect.isLessThan (adding / 640L) 500L "bytes for each added chunk"
+            let removing = Check.allocatedBy (fun () -> list.RemoveRange(2500, 3) |> ignore)
+            Expect.isLessThan removing 50_000L "bytes for a change in the middle"
+            Expect.isTrue (obj.ReferenceEquals(list.RemoveRange(2500, 0), list)) "no copy without a change"
+
         testCase "refuses what is outside of it"
         <| fun () ->
             let list, _ = appended (Random 1) 70 (ChunkList.Empty, ImmutableList<Chunk>.Empty)

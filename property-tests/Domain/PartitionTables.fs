@@ -85,13 +85,42 @@ let private agree (table: PartitionTable, model: ImmutableDictionary<TopicPartit
     Expect.sequenceEqual table.Keys (table |> Seq.map _.Key) "keys"
     Expect.sequenceEqual (table.Values |> Seq.map _.HighWatermark) (table |> Seq.map _.Value.HighWatermark) "states"
 
+let private isLikeAnyMap (changes: int) (seed: int) =
+    (PartitionTable.Empty, ImmutableDictionary<TopicPartition, Partition>.Empty)
+    |> Versions.grown (Random seed) changes change
+    |> Seq.iter agree
+
 let tests =
     testList "a table of partitions" [
-        Check.property "is like any immutable map, and no version of it ever changes" (fun (seed: int) ->
-            (PartitionTable.Empty, ImmutableDictionary<TopicPartition, Partition>.Empty)
-            |> Versions.grown (Random seed) 60 change
-            |> Seq.iter agree)
+        Check.property "is like any immutable map, and no version of it ever changes" (isLikeAnyMap 60)
         |> Tier.all
+
+        Check.propertyTimes 5 "is like any immutable map in short histories" (isLikeAnyMap 20)
+
+        testCase "removes only the named one of two partitions with the same hash code"
+        <| fun () ->
+            let both = [
+                for key in colliding.Value[..1] -> KeyValuePair(key, anyState (Random key.Partition))
+            ]
+
+            let table, model =
+                PartitionTable.CreateRange both, ImmutableDictionary.CreateRange both
+
+            for KeyValue(key, _) in both do
+                agree (table.Remove key, model.Remove key)
+                agree (table.Remove(key).Remove key, model.Remove key)
+
+        testCase "copies only a few branches for a change"
+        <| fun () ->
+            let table =
+                PartitionTable.CreateRange [ for number in 1..3000 -> KeyValuePair(partition number, Partition.empty) ]
+
+            let key = partition 0
+
+            let bytes =
+                Check.allocatedBy (fun () -> table.SetItem(key, Partition.empty) |> ignore)
+
+            Expect.isLessThan bytes 5000L "allocated bytes"
 
         testCase "is empty again when all that came have gone"
         <| fun () ->

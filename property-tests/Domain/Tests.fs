@@ -17,6 +17,10 @@ let tests =
         NodeWatches.tests
         Calendars.tests
         ClientGraces.tests
+        SegmentReplays.tests
+        CleanupDeadlines.tests
+        Producers.PartitionLogs.tests
+        Producers.FirstBatches.tests
         Acls.tests
         Quotas.tests
         Patterns.tests

@@ -124,6 +124,20 @@ let tests =
 
                 Expect.equal (Set.ofSeq last.Groups.Keys) (set [ for number in 84..100 -> $"{number}" ]) "groups")
 
+        testCase "only activity up to the wake ages other clients"
+        <| fun () ->
+            // Sixteen pauses of an eighth of the retention outlive the first client.
+            let state =
+                (Shard.initial, [ 0L .. 16L ])
+                ||> List.fold (fun state day -> commit $"{day}" 0 (startMs + day * dayMs) state)
+
+            for wokeAtMs, expected in [ startMs + 16L * dayMs, startMs; startMs + 16L * dayMs - 1L, 0L ] do
+                Expect.equal (ClientGrace.afterWake shardSettings wokeAtMs state).OffsetsAfterMs expected "outlived"
+
+        testCase "no run is spared without a grace, even if a row has no time"
+        <| fun () ->
+            Expect.isFalse (ClientGrace.sparesRun ClientGrace.None (archived ArchiveKind.Groups 0L 5L)) "spared"
+
         testCase "an offset from before the wake stays beside a newer one of its group"
         <| fun () ->
             let wokeAtMs = startMs + 2L * retentionMs
