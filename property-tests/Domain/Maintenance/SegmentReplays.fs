@@ -131,6 +131,13 @@ let tests =
 
             Expect.equal resumed active "nothing is read again"
 
+        testCase "counts a batch in which the log starts"
+        <| fun () ->
+            let found =
+                replayed rolling { Partition.empty with LogStartOffset = 12L } [ run 10L 19L 400L 500L ]
+
+            Expect.equal (found.BaseOffset, found.NextOffset, found.Bytes) (12L, 20L, 400L) "the active segment"
+
         testCase "reads a chunk's batches only if it is partly replayed, or a segment may begin in it"
         <| fun () ->
             for name, chunk, segment, isWhole in
