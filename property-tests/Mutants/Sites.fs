@@ -236,7 +236,8 @@ let find (modules: ModuleDefinition list) = [
         for one in modules do
             for owner in one.GetTypes() do
                 for method in owner.Methods do
-                    if method.HasBody then
+                    // Static values are computed once, before any mutant is on.
+                    if method.HasBody && not (owner.FullName.StartsWith "<StartupCode") then
                         yield! inMethod method
     ]
 
