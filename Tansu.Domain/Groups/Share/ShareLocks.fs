@@ -157,7 +157,7 @@ module ShareLocks =
             struct (acquired, locks @ added |> List.sortBy _.Locked.First)
 
     /// Takes back the count of batched deliveries that have failed, perhaps because of another record. The count stays
-    /// for a record that is released between neighbours which are not, since the member has judged it by itself.
+    /// for a record that is released beside an accepted one and no released one, since the member has judged it alone.
     let private excuse (judged: (ShareLock * AcknowledgeType) list) =
         let verdicts = judged |> List.map snd |> Array.ofList
 
