@@ -155,7 +155,7 @@ internal sealed class FetchHandler(
 
     private bool MayHaveAskedNewLeader(RequestContext context, string rack, FetchScope scope) =>
         context.Connection.Has(Quirk.FetchesFromBothLeaders)
-        && leaders.MayLeadElsewhere(context, HasAnyMoved(scope.Partitions, rack));
+        && leaders.LeadsElsewhere(context, HasAnyMoved(scope.Partitions, rack));
 
     private static Func<ISettledLeaders, bool> HasAnyMoved(List<FetchPartition> partitions, string rack) =>
         settled => partitions.Exists(partition => HasMoved(settled, partition, rack));

@@ -69,18 +69,12 @@ internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
         }
     }
 
-    /// <summary>Whether Metadata may name another leader. Before the leaders have settled, any may move.</summary>
-    public bool MayLeadElsewhere(RequestContext context, Func<ISettledLeaders, bool> hasMoved)
+    /// <summary>Whether Metadata names another leader now, even if the leaders have not settled.</summary>
+    public bool LeadsElsewhere(RequestContext context, Func<ISettledLeaders, bool> hasMoved)
     {
-        if (cluster.IsOnlyAddress(context.Connection.Listener))
-        {
-            return false;
-        }
-
         lock (_lock)
         {
-            Observe();
-            return !Balancing.isSettled(Now, _stability) || (Look(context).Leaders is { } found && hasMoved(found));
+            return LeadersOf(context, Observe()) is { } current && hasMoved(current);
         }
     }
 
@@ -91,31 +85,32 @@ internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
         lock (_lock)
         {
             var change = ObserveIfDue();
-            if (!Balancing.isSettled(Now, _stability))
-            {
-                return (change, null);
-            }
-
-            var listener = context.Connection.Listener;
-            if (!_nodesByListener.TryGetValue(listener, out var all))
-            {
-                _nodesByListener[listener] = all = cluster.NodesBehind(listener);
-            }
-
-            if (!all.IsSpread || all.Candidates.Length == 1)
-            {
-                return (change, null);
-            }
-
-            var nodes = ClientZone.Narrow(all, context, topics.Settings);
-            if (!_leaders.TryGetValue((listener, nodes.Zone), out var leaders))
-            {
-                leaders = new(this, change, nodes, new(topics, nodes), cluster.OwnIdBehind(listener));
-                _leaders[(listener, nodes.Zone)] = leaders;
-            }
-
-            return (change, leaders);
+            return (change, Balancing.isSettled(Now, _stability) ? LeadersOf(context, change) : null);
         }
+    }
+
+    /// <summary>The leaders of the latest observation; null if the client sees only one. Needs the lock.</summary>
+    private Leaders? LeadersOf(RequestContext context, int change)
+    {
+        var listener = context.Connection.Listener;
+        if (!_nodesByListener.TryGetValue(listener, out var all))
+        {
+            _nodesByListener[listener] = all = cluster.NodesBehind(listener);
+        }
+
+        if (!all.IsSpread || all.Candidates.Length == 1)
+        {
+            return null;
+        }
+
+        var nodes = ClientZone.Narrow(all, context, topics.Settings);
+        if (!_leaders.TryGetValue((listener, nodes.Zone), out var leaders))
+        {
+            leaders = new(this, change, nodes, new(topics, nodes), cluster.OwnIdBehind(listener));
+            _leaders[(listener, nodes.Zone)] = leaders;
+        }
+
+        return leaders;
     }
 
     /// <summary>Looks at the nodes, and returns the number of their latest change.</summary>

@@ -106,15 +106,23 @@ let private formerLeaderIsEmpty (fleet: Fleet) =
         let moved = partitions |> List.find (fun one -> before[one] <> after[one])
         let! early = pollAt fleet 17 before[moved] moved 0L
         Expect.equal early [ false; true ] "before the leaders have settled"
+        let kept = partitions |> List.find (fun one -> before[one] = after[one])
+        let! unmoved = pollAt fleet 17 before[kept] kept 0L
+        Expect.equal unmoved [ true; true ] "a partition that has not moved"
         do! fleet.Sleep 6000
         let! late = pollAt fleet 17 before[moved] moved 1L
         Expect.equal late [ false; true ] "after they have settled"
         let! ofOthers = pollAt fleet 12 before[moved] moved 2L
         Expect.equal ofOthers [ true; true ] "another client"
-        let! _ = pollAt fleet 17 after[moved] moved 3L
-        do! fleet.Sleep 6000
-        let! atLeader = pollAt fleet 17 after[moved] moved 4L
+        let! atLeader = pollAt fleet 17 after[moved] moved 3L
         Expect.equal atLeader [ true; true ] "at the new leader"
+    }
+
+let private firstPollIsServed (fleet: Fleet) =
+    task {
+        let! leaders = leadersAt fleet 1
+        let! served = pollAt fleet 17 leaders[0] 0 0L
+        Expect.equal served [ true; true ] "the first poll that waits"
     }
 
 let private orderIsKept (fleet: Fleet) =
@@ -357,6 +365,8 @@ let private scenarios: (string * (int -> Fleet) * (Fleet -> Task<unit>)) list =
         "Java's consumer moves", connected 2, consumerFollows "apache-kafka-java" 4
         "other consumers stay", connected 2, consumerFollows "sarama" 0
         "a long poll at a former leader is empty", connected 2, formerLeaderIsEmpty
+        "a lone broker serves the first long poll", connected 1, firstPollIsServed
+        "a steady cluster serves the first long poll", connected 2, firstPollIsServed
         "a first batch stays, and later ones keep their order", connected 2, orderIsKept
         "records with acks=0 are stored", connected 2, withoutAcks
         "a producer that does not move is served", connected 2, stubbornProducer
