@@ -47,6 +47,9 @@ internal sealed class S3Entries(S3Client client, S3Keys keys, string logName)
     /// <summary>The current timestamp, for <see cref="IsRecent"/>.</summary>
     public long Now => client.Clock.GetTimestamp();
 
+    /// <summary>Whether the last read failed, but found entries behind the failure.</summary>
+    public bool HasKeptEntries => Volatile.Read(ref _kept) is { Reads.Count: > 0 };
+
     /// <summary>Whether a read is too recent for a rollback of the bucket to have removed its entries.</summary>
     public bool IsRecent(long readAt) => client.Clock.GetElapsedTime(readAt) < S3Continuity.Interruption;
 

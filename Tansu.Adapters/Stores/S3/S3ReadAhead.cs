@@ -66,8 +66,19 @@ internal sealed class S3ReadAhead(S3Entries entries)
 
         var known = _listed is { } listed && first >= listed.First ? Math.Max(0, listed.End - first) : 0;
         var count = (int)Math.Clamp(known > 0 ? known + 1 : Volatile.Read(ref _count), 1, maxEntries);
-        var heads = await entries.ReadHeadsAsync(first, count, isCatchingUp || known > 0, cancellationToken)
-            .ConfigureAwait(false);
+        EntryHeads heads;
+        try
+        {
+            heads = await entries.ReadHeadsAsync(first, count, isCatchingUp || known > 0, cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (StoreUnavailableException) when (!entries.HasKeptEntries)
+        {
+            // The end shows only if every request of one read succeeds, which is rare for many at a throttling store.
+            Volatile.Write(ref _count, 1);
+            throw;
+        }
+
         if (!heads.IsCutShort)
         {
             // The backlog of a start says nothing about the rate of new entries.

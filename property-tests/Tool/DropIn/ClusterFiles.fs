@@ -321,9 +321,9 @@ let private commands = [
 
         Expect.equal (specOf (tool broker 0 "export").Output) (specOf "") "the cluster"
 
-    testCase "a start on S3 survives one 404 without an error code, and stops at the second"
+    testCase "a start on S3 survives a 404 without an error code, and stops if it persists"
     <| fun () ->
-        for failures, opens in [ 1, true; 2, false ] do
+        for failures, opens in [ 1, true; Int32.MaxValue, false ] do
             use mock = new S3Mock.S3Mock(S3Mock.ordinary)
             let left = ref failures
 

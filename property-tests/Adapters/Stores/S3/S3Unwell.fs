@@ -208,6 +208,30 @@ let private catchingUp =
                 Expect.equal (heads.Count, heads.IsEnd) (3, true) "the end"
                 Expect.equal (countOf mock 9, countOf mock 8) (2, 1) "GETs"
             })
+        testCaseTask "the end is seen after a backlog, although every twentieth request fails" (fun () ->
+            task {
+                use mock = new S3Mock(ordinary)
+                use! writer = openAt mock
+                let! written = writer.OpenLogAsync("shard-0", none)
+                do! appendRange written 1L 48L
+                use! reader = openWithoutRetries mock
+                let! log = reader.OpenLogAsync("shard-0", none)
+                let! first = log.ReadHeadsAsync(0L, 64, none)
+                let! second = log.ReadHeadsAsync(16L, 64, none)
+                Expect.equal (first.Count, second.Count) (16, 32) "the reads grow"
+                let sent = ref 0
+
+                mock.Rule <-
+                    fun _ ->
+                        if Interlocked.Increment &sent.contents % 20 = 0 then
+                            Refuse(503, "SlowDown")
+                        else
+                            Serve
+
+                do! failsWith<StoreUnavailableException> "64 requests" (fun () -> readHeads log 48L 64)
+                let! last = log.ReadHeadsAsync(48L, 64, none)
+                Expect.equal (last.Count, last.IsEnd) (0, true) "the end"
+            })
         testCaseTask "a lost entry is found although the request for the only one behind it fails" (fun () ->
             task {
                 use mock = new S3Mock(ordinary)
