@@ -140,12 +140,16 @@ let private undelete (run: Run) =
 
 /// Consumers must read `thin` again. Pipelines only lose their membership, since they do not read that topic.
 let private rejoin (run: Run) =
-    writeThin run
-    run.Start()
-
     let members =
         run.Roles
         |> List.filter (fun role -> role.Kind = "consumer" || role.Kind = "pipeline")
+
+    // A rejoin is rejected between a partition's first record and its first commit.
+    for role in members do
+        run.Cluster.Tool $"group reset-offsets {role.Name} --topic {role.Topics.Head} --to-earliest --execute"
+
+    writeThin run
+    run.Start()
 
     for role in members do
         run.Checker.Rewind(role, "thin")
