@@ -67,6 +67,7 @@ internal sealed class FetchMemory(long sharedBytes)
     /// <summary>A budget with the number of fetches that hold a part of it.</summary>
     internal sealed class Pool(long limitBytes)
     {
+        private readonly Lock _lock = new();
         private int _holders;
 
         public ByteBudget Budget { get; } = new(limitBytes);
@@ -88,9 +89,13 @@ internal sealed class FetchMemory(long sharedBytes)
 
         public Grant? TryGrant(FetchDemand demand)
         {
-            var shareBytes = Math.Clamp(OfferBytes, 1, demand.MaxBytes);
-            var heldBytes = Math.Max(shareBytes, demand.MinBytes);
-            return Budget.TryHold(heldBytes) ? Enter(shareBytes, heldBytes) : null;
+            // Two fetches that saw the same offer would take half of the budget each, and leave none.
+            lock (_lock)
+            {
+                var shareBytes = Math.Clamp(OfferBytes, 1, demand.MaxBytes);
+                var heldBytes = Math.Max(shareBytes, demand.MinBytes);
+                return Budget.TryHold(heldBytes) ? Enter(shareBytes, heldBytes) : null;
+            }
         }
 
         public async Task<Grant> WaitAsync(FetchDemand demand, CancellationToken cancellationToken)

@@ -444,6 +444,22 @@ let private withBacklog name count valueBytes (check: Desk -> Task<unit>) =
 
 let private memory =
     testList "memory" [
+        testCase "two simultaneous fetches get a half of the budget, and a third of the rest"
+        <| fun () ->
+            let pools = Array.init 2000 (fun _ -> FetchMemory(48L <<< 20).Shared)
+            use barrier = new Barrier 2
+
+            let fetchFromEach () =
+                for pool in pools do
+                    barrier.SignalAndWait()
+                    pool.TryGrant(FetchDemand(1L, Int64.MaxValue, false)) |> ignore
+
+            let other = Thread fetchFromEach
+            other.Start()
+            fetchFromEach ()
+            other.Join()
+            Expect.equal (pools |> Array.map _.Budget.HeldBytes |> Array.distinct) [| 32L <<< 20 |] "held"
+
         withBacklog "beside 20 stuck consumers a lagging one gets fewer records at once" 20 20_000 (fun desk ->
             task {
                 let others = [ for _ in 1..20 -> stuck desk 20_000L ]
