@@ -134,14 +134,20 @@ let private isEntry number (request: S3Request) =
 let private countOf (mock: S3Mock) number =
     mock.Requests |> List.filter (isEntry number) |> List.length
 
+/// Writes the first entries of `shard-0`, as another broker would.
+let private writeEntries (mock: S3Mock) last =
+    task {
+        use! writer = openAt mock
+        let! written = writer.OpenLogAsync("shard-0", none)
+        do! appendRange written 1L last
+    }
+
 let private catchingUp =
     testList "entries that are read side by side" [
         testCaseTask "stay when one of them fails, which alone is asked for again" (fun () ->
             task {
                 use mock = new S3Mock(ordinary)
-                use! writer = openAt mock
-                let! written = writer.OpenLogAsync("shard-0", none)
-                do! appendRange written 1L 20L
+                do! writeEntries mock 20L
                 use! reader = openWithoutRetries mock
                 let! log = reader.OpenLogAsync("shard-0", none)
                 mock.Forget()
@@ -182,9 +188,7 @@ let private catchingUp =
         testCaseTask "are read when the first fails, too" (fun () ->
             task {
                 use mock = new S3Mock(ordinary)
-                use! writer = openAt mock
-                let! written = writer.OpenLogAsync("shard-0", none)
-                do! appendRange written 1L 16L
+                do! writeEntries mock 16L
                 use! reader = openWithoutRetries mock
                 let! log = reader.OpenLogAsync("shard-0", none)
                 mock.Forget()
@@ -197,9 +201,7 @@ let private catchingUp =
         testCaseTask "the end is seen although requests for what is beyond it fail" (fun () ->
             task {
                 use mock = new S3Mock(ordinary)
-                use! writer = openAt mock
-                let! written = writer.OpenLogAsync("shard-0", none)
-                do! appendRange written 1L 3L
+                do! writeEntries mock 3L
                 use! reader = openAt mock
                 let! log = reader.OpenLogAsync("shard-0", none)
                 mock.Forget()
@@ -211,9 +213,7 @@ let private catchingUp =
         testCaseTask "the end is seen after a backlog, although every twentieth request fails" (fun () ->
             task {
                 use mock = new S3Mock(ordinary)
-                use! writer = openAt mock
-                let! written = writer.OpenLogAsync("shard-0", none)
-                do! appendRange written 1L 48L
+                do! writeEntries mock 48L
                 use! reader = openWithoutRetries mock
                 let! log = reader.OpenLogAsync("shard-0", none)
                 let! first = log.ReadHeadsAsync(0L, 64, none)
@@ -235,9 +235,7 @@ let private catchingUp =
         testCaseTask "a lost entry is found although the request for the only one behind it fails" (fun () ->
             task {
                 use mock = new S3Mock(ordinary)
-                use! writer = openAt mock
-                let! written = writer.OpenLogAsync("shard-0", none)
-                do! appendRange written 1L 4L
+                do! writeEntries mock 4L
                 use! reader = openAt mock
                 let! log = reader.OpenLogAsync("shard-0", none)
 
