@@ -496,6 +496,14 @@ internal sealed class ProducePlan(
                 {
                     Refuse(batch.Answer, UnknownTopic, null);
                 }
+                else if (judged.replies[index] is { IsAppended: false, refusal.IsDuplicateSequence: true }
+                    && recordAccess.MayLeadersMove
+                    && !await new RetriedBatch(recordAccess.Lookups, part.Shard, batch.Partition, batch.Records)
+                        .IsStoredAsync())
+                {
+                    // Clients take DUPLICATE_SEQUENCE_NUMBER for success.
+                    Fill(part.Shard, batch, AppendReply.NewRefused(Refusal.OutOfOrderSequence));
+                }
                 else
                 {
                     Fill(part.Shard, batch, judged.replies[index]);

@@ -27,7 +27,7 @@ type Refusal =
     | OffsetOutOfRange
     /// The batch's base sequence does not follow the producer's last one (KIP-98).
     | OutOfOrderSequence
-    /// The batch is in the log, but so many have followed that its offset is no longer remembered.
+    /// The batch's sequences are in the log, but so many batches have followed that they are no longer remembered.
     | DuplicateSequence
     /// The producer's epoch is older than one seen on the partition (KIP-360).
     | InvalidProducerEpoch

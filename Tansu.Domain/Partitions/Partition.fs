@@ -163,7 +163,7 @@ type ChunksReplaced = {
 type AppendReply =
     /// The batch is in the log, now or since an earlier try.
     | Appended of baseOffset: int64 * logStartOffset: int64
-    /// The batch was not appended. None of its records is in the log, except with `DuplicateSequence`.
+    /// The batch was not appended. None of its records is in the log, except perhaps with `DuplicateSequence`.
     | Refused of refusal: Refusal
 
 /// Sequence numbers wrap from Int32.MaxValue to 0 (KIP-98).
@@ -260,7 +260,16 @@ module Partition =
         else
             batches[batches.Length - 1].LastSequence
 
-    /// Whether all records of a batch were appended before the remembered batches.
+    /// The highest offset that a producer's appended sequence can have; negative for an unknown producer. The offset is
+    /// lower if other producers or markers came in between.
+    let highestOffsetOf (producerId: int64) (sequence: int) (partition: Partition) =
+        match partition.Producers.TryGetValue producerId with
+        | true, { Batches = batches } when batches.Length > 0 ->
+            batches[0].BaseOffset
+            - int64 (Sequence.distance sequence batches[0].BaseSequence)
+        | _ -> -1L
+
+    /// Whether all sequences of a batch were appended before the remembered batches, perhaps with other records.
     let private isEarlier (batch: BatchToAppend) (producer: Producer) =
         producer.EarlierSequences > 0
         && (let back = Sequence.distance batch.BaseSequence producer.Batches[0].BaseSequence

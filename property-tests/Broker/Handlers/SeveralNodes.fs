@@ -784,20 +784,32 @@ let private leaving =
             })
     ]
 
-/// The desk's answer to a producer that repeats the first of six batches.
-let private repeatOldBatch (time: ManualTime) (desk: Desk) =
+/// Sends a batch of one record to the partition 0, and returns the error.
+let private sendSequenced (desk: Desk) topic (producerId: int64) (sequence: int) (timeMs: int64) (value: byte[]) =
     task {
-        let mutable error = ErrorCode.None
+        let builder =
+            Records.RecordBatchBuilder(ProducerId = producerId, ProducerEpoch = 0s, BaseSequence = sequence)
 
-        for sequence in [ 0..5 ] @ [ 0 ] do
-            let builder =
-                Records.RecordBatchBuilder(ProducerId = 1L, ProducerEpoch = 0s, BaseSequence = sequence)
+        builder.Append(timeMs, Nullable(), ReadOnlyMemory value, ReadOnlySpan.Empty)
+        let! answers = desk.Produce(topic, [ 0, builder.Build() ])
+        return answers.Head.ErrorCode
+    }
 
-            builder.Append(time.GetUtcNow().ToUnixTimeMilliseconds(), Nullable(), Nullable(), ReadOnlySpan.Empty)
-            let! answers = desk.Produce("t", [ 0, builder.Build() ])
-            error <- answers.Head.ErrorCode
+/// Stores six batches of a producer, with those of another in between. Returns a function that sends the first
+/// sequence again, with a shifted timestamp and a value.
+let private afterSixBatches (time: ManualTime) (desk: Desk) topic (othersBetween: int) =
+    task {
+        let timeMs = time.GetUtcNow().ToUnixTimeMilliseconds()
 
-        return error
+        for sequence in 0..5 do
+            let! error = sendSequenced desk topic 1L sequence timeMs "first"B
+            Expect.equal error ErrorCode.None "the original"
+
+            for other in 0 .. (if sequence = 0 then othersBetween - 1 else -1) do
+                do! sendSequenced desk topic 2L other timeMs "other"B :> Task
+
+        time.Advance(TimeSpan.FromMilliseconds 5.0)
+        return fun (shiftMs: int64) value -> sendSequenced desk topic 1L 0 (timeMs + shiftMs) value
     }
 
 let private newLeaders =
@@ -831,14 +843,39 @@ let private newLeaders =
                 Expect.equal later [ 9001 ] "later"
             })
 
-        twoTest "a producer learns that a batch older than its last five is stored" (fun _ time one _ ->
+        for setting in
+            [
+                "retention.ms", "-1"
+                "message.timestamp.type", "LogAppendTime"
+                "compression.type", "zstd"
+            ] do
+            twoTest
+                $"a batch older than the last five succeeds only if its records are stored, with {fst setting}"
+                (fun _ time one _ ->
+                    task {
+                        let! _ = one.Create("old", 1, [ setting ])
+                        let! again = afterSixBatches time one "old" 20
+
+                        for shiftMs, value, expected in
+                            [
+                                0L, "first"B, ErrorCode.DuplicateSequenceNumber
+                                0L, "fresh"B, ErrorCode.OutOfOrderSequenceNumber
+                                1L, "first"B, ErrorCode.OutOfOrderSequenceNumber
+                                -1L, "first"B, ErrorCode.OutOfOrderSequenceNumber
+                            ] do
+                            let! error = again shiftMs value
+                            Expect.equal error expected $"{Text.Encoding.ASCII.GetString value}, {shiftMs} ms later"
+                    })
+
+        twoTest "an old batch gets Kafka's error from a lone node, and if it lies too far back" (fun _ time one _ ->
             task {
-                let! error = repeatOldBatch time one
-                Expect.equal error ErrorCode.DuplicateSequenceNumber "with two nodes"
                 let! lone = join (MemorySpace()) time 9001
                 let! _ = lone.Create("t", 1, [])
-                let! error = repeatOldBatch time lone
-                Expect.equal error ErrorCode.OutOfOrderSequenceNumber "a lone node answers as Kafka 4.4"
+
+                for desk, othersBetween in [ lone, 0; one, 300 ] do
+                    let! again = afterSixBatches time desk "t" othersBetween
+                    let! error = again 0L "first"B
+                    Expect.equal error ErrorCode.OutOfOrderSequenceNumber $"after {othersBetween} other batches"
             })
     ]
 
