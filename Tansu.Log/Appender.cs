@@ -53,12 +53,10 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
 
     /// <summary>
     /// Appends an entry, and tries again until the outcome is known. Acknowledged writes are safe because this returns
-    /// <see cref="Attempt.Ours"/> only after the store has confirmed the entry, or has returned it with our own commit
-    /// id.
+    /// <see cref="Attempt.Ours"/> only after the store has confirmed the entry, or has returned it with our own head.
     /// </summary>
     public async Task<Attempt> AppendAsync(
         long number,
-        CommitId commitId,
         ReadOnlyMemory<byte> head,
         Round<TState, TCommand, TEvent, TReply> round,
         List<WrittenPayload> written)
@@ -102,7 +100,8 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
                 var heads = await log.ReadHeadsAsync(number - 1, options.EntriesAtOnce, stopping);
                 if (heads.Count > 0)
                 {
-                    if (codec.DecodeEntry(heads[0]).CommitId == commitId)
+                    // The commit id alone is not enough: a machine that was reverted to a snapshot repeats its ids.
+                    if (heads[0].Head.Span.SequenceEqual(head.Span))
                     {
                         return Attempt.Ours;
                     }

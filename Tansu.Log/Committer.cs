@@ -33,7 +33,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
         {
             var (begun, order, written) = (options.TimeProvider.GetTimestamp(), ReadOrder.Next(), round.Written());
             var inline = written.Find(static payload => payload.DataObject is null);
-            var appending = appender.AppendAsync(fold.Current.EntryNumber + 1, commitId, head, round, written);
+            var appending = appender.AppendAsync(fold.Current.EntryNumber + 1, head, round, written);
             router?.Writing.Preview(head, inline);
             var attempt = await appending;
             if (attempt == Attempt.Ours)

@@ -102,8 +102,21 @@ let private beginnings = [
             [ first; second ]
 ]
 
+/// Two replicas draw the same commit ids, as a machine does before and after it is reverted to a snapshot.
+let private reverted () =
+    task {
+        let space = MemorySpace()
+        let! before = openWith (ReplicaOptions(Random = Random 1)) 0L space
+        let! after = openWith (ReplicaOptions(Random = Random 1)) 0L space
+        let! first = append before (partition 0) 3
+        let! second = append after (partition 0) 2
+        Expect.equal (first, second) (0L, 3L) "offsets"
+    }
+
 let tests =
     testList "unknown outcomes" [
+        testCaseTask "an entry with our commit id and other events is not ours" reverted
+
         for name, rival in
             [
                 "alone", Rests
