@@ -145,7 +145,8 @@ internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
             lock (_lock)
             {
                 var readsReplicas = rack.Length > 0 && nodes.Zone is null;
-                return leaders.Of(topic, partition) != ownId
+                return topic.Has(partition)
+                    && leaders.Of(topic, partition) != ownId
                     && !(readsReplicas && leaders.ReplicaIn(rack, topic, partition) == ownId);
             }
         }

@@ -55,6 +55,18 @@ let private afterGrowth (fleet: Fleet) (software: string) (version: string) =
         return client, moved, fetch
     }
 
+/// A consumer still asks for a partition that a deleted topic of the same name had.
+let private vanishedPartition (fleet: Fleet) =
+    task {
+        let client = fleet.Connect 1
+        do! introduce "librdkafka" "2.0.2" client
+
+        for _ in 1..40 do
+            let fetch = Requests.fetch false TimeSpan.Zero 1000 "t" 7 0L
+            do! expect ErrorCode.UnknownTopicOrPartition (client.Send<_, FetchResponse>(timeout, 11, fetch))
+            do! fleet.Sleep 500
+    }
+
 let private consumerFollows (software: string) (errors: int) (fleet: Fleet) =
     task {
         let! client, _, fetch = afterGrowth fleet software "4.4.0"
@@ -364,6 +376,7 @@ let private scenarios: (string * (int -> Fleet) * (Fleet -> Task<unit>)) list =
         "other producers stay", connected 2, producerFollows "sarama 1.45.0" true (false, false)
         "Java's consumer moves", connected 2, consumerFollows "apache-kafka-java" 4
         "other consumers stay", connected 2, consumerFollows "sarama" 0
+        "a partition past the topic's count is unknown", connected 2, vanishedPartition
         "a long poll at a former leader is empty", connected 2, formerLeaderIsEmpty
         "a lone broker serves the first long poll", connected 1, firstPollIsServed
         "a steady cluster serves the first long poll", connected 2, firstPollIsServed
