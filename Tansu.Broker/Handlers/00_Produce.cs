@@ -153,6 +153,7 @@ internal sealed class ProduceHandler(
     /// </summary>
     private async Task<bool> WaitForRoomAsync(RequestContext context, ProduceRequest request, Task admitted)
     {
+        context.Connection.HasRecordBacklog |= request.Acks == 0 && !admitted.IsCompleted;
         var limit = TimeoutOf(request) / 2;
         var linkLimit = request.Acks == 0
             ? Timeout.InfiniteTimeSpan

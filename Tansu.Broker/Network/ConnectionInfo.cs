@@ -82,6 +82,9 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>Whether the client has produced to a topic that bypasses the log store.</summary>
     internal bool WaitsForDataStore { get; set; }
 
+    /// <summary>Whether records with acks=0 have waited for the store, so that more may be in the socket.</summary>
+    internal bool HasRecordBacklog { get; set; }
+
     /// <summary>Whether the client's correlation ids go on from an earlier connection.</summary>
     public bool IsReconnected { get; set; }
 

@@ -16,6 +16,9 @@ public sealed class KafkaListener : IAsyncDisposable
 
     private static readonly TimeSpan RoomCheckInterval = TimeSpan.FromMilliseconds(5);
 
+    /// <summary>A connection's backlog has been read once it has had none for this long.</summary>
+    private static readonly TimeSpan BacklogPause = TimeSpan.FromMilliseconds(100);
+
     private readonly IAcceptor _acceptor;
     private readonly ConnectionOptions _options;
     private readonly ILogger _log;
@@ -108,8 +111,10 @@ public sealed class KafkaListener : IAsyncDisposable
     /// </summary>
     public async Task StopAsync(TimeSpan grace)
     {
-        await BeginStopAsync().ConfigureAwait(false);
-        await PauseAsync(grace).ConfigureAwait(false);
+        var begun = _options.TimeProvider.GetTimestamp();
+        await BeginStopAsync(grace / 3).ConfigureAwait(false);
+        var left = grace - _options.TimeProvider.GetElapsedTime(begun);
+        await PauseAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero).ConfigureAwait(false);
     }
 
     /// <summary>Stops as <see cref="StopAsync"/> does, but keeps the address. Clients that connect then wait.</summary>
@@ -141,12 +146,40 @@ public sealed class KafkaListener : IAsyncDisposable
     }
 
     /// <summary>Closes the port for good, and each connection when its pending responses have left.</summary>
-    internal async Task BeginStopAsync()
+    /// <param name="backlogTime">
+    /// The longest time for reading records with acks=0 that backpressure has kept in a socket. Nobody retries them.
+    /// </param>
+    internal async Task BeginStopAsync(TimeSpan backlogTime)
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
         _acceptor.Unbind();
         await _accepting.ConfigureAwait(false);
+        for (var left = backlogTime; left >= BacklogPause && DismissAllButBacklogs(); left -= BacklogPause)
+        {
+            await Task.Delay(BacklogPause, _options.TimeProvider).ConfigureAwait(false);
+        }
+
         Dismiss();
+    }
+
+    /// <summary>Stops the connections that have had no backlog since the last call. False if none is left.</summary>
+    private bool DismissAllButBacklogs()
+    {
+        var hasAny = false;
+        foreach (var connection in _connections.Values)
+        {
+            if (connection.Info.HasRecordBacklog)
+            {
+                connection.Info.HasRecordBacklog = false;
+                hasAny = true;
+            }
+            else
+            {
+                connection.Wire.Stop();
+            }
+        }
+
+        return hasAny;
     }
 
     /// <summary>Lets clients that connect wait, and has the requests that wait answered as they are.</summary>

@@ -207,6 +207,28 @@ let private withoutAcks (fleet: Fleet) =
         Expect.equal fetched.Responses[0].Partitions[0].HighWatermark 1L "stored records"
     }
 
+/// The store's window is full, so most requests are still in the socket at the signal.
+let private backlogWithoutAcks (fleet: Fleet) =
+    task {
+        let client, count = fleet.Connect 1, 100
+        fleet.Disturb { Faults.none with Delay = TimeSpan.FromMilliseconds 200.0 }
+
+        for _ in 1..count do
+            let builder = RecordBatchBuilder()
+            builder.Append(1L <<< 40, Nullable(), ReadOnlyMemory(Array.zeroCreate<byte> 200_000), ReadOnlySpan.Empty)
+            let request = Requests.produce null timeout "t" 0 (builder.Build())
+            request.Acks <- 0s
+            client.Send<_, ProduceResponse>(timeout, 9, request) |> ignore
+
+        do! fleet.Sleep 300
+        do! fleet.Stop(1, 4500)
+        fleet.Disturb Faults.none
+        fleet.Start 1
+        do! fleet.Sleep 5000
+        let! fetched = fetch (fleet.Connect 1)
+        Expect.equal fetched.Responses[0].Partitions[0].HighWatermark (int64 count) "stored records"
+    }
+
 let private stopTogether (numbers: int list) (idleMs: int) (withinMs: int) (fleet: Fleet) =
     task {
         let! _ = Task.WhenAll(List.map (memberAt fleet) numbers)
@@ -274,6 +296,7 @@ let private scenarios: (string * int * (Fleet -> Task<unit>)) list = [
     "a member's next heartbeat is awaited", 2, lateHeartbeat 0.0
     "a member's next heartbeat is awaited on a slow store", 2, lateHeartbeat 100.0
     "records with acks=0 are stored", 2, withoutAcks
+    "records with acks=0 that wait for a slow store are stored", 1, backlogWithoutAcks
     "a lone broker stops at once", 1, stopTogether [ 1 ] 0 300
     "a broker without clients stops at once", 2, (fun fleet -> task { do! fleet.Stop(1, 500) })
     "idle connections do not delay a stop", 2, stopTogether [ 1 ] 7000 500
