@@ -121,6 +121,23 @@ async function editing(user, producer) {
     const [before, after] = await stored(user, 'people', 2);
     assert.deepEqual([after.keyBase64, after.value, after.headers],
         [before.keyBase64, STRANGE, [...before.headers, { key: 'fixed', value: 'yes' }]]);
+    await editingKey(user);
+}
+
+async function editingKey({ page, press, type }) {
+    const partition = page.locator('dialog [name=partition]');
+    await page.goto('/#record?name=people&partition=2&offset=0');
+    await press('Edit and produce');
+    await page.getByLabel('Schema of the key').waitFor();
+    for (const [key, expected] of [['YQ==', ''], ['/wE=', '2']]) {
+        await type(/^Key/, key);
+        assert.equal(await partition.inputValue(), expected);
+    }
+    await partition.fill('1');
+    await type(/^Key/, 'YQ==');
+    assert.equal(await partition.inputValue(), '1');
+    await press('Cancel');
+    await closed(page);
 }
 
 // The test has registered two versions of `orders-value`. The record has the first.

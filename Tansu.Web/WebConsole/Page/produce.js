@@ -52,16 +52,32 @@ function headersOf(text, stored) {
     });
 }
 
+const encodingOf = (form, part) => form[`${part}Subject`]?.value ?? '';
+
+const isUnedited = (form, part, original) =>
+    form[part].value === original?.text.replace(/\r\n?/g, '\n') && encodingOf(form, part) === original.encoding;
+
+// Another key belongs in its own partition, unless the user has chosen one.
+function followKey(form, original, partition) {
+    let isChosen = false;
+    form.addEventListener('input', ({ target }) => {
+        isChosen ||= target === form.partition;
+        if (!isChosen && (target === form.key || target === form.keySubject)) {
+            form.partition.value = isUnedited(form, 'key', original) ? partition : '';
+        }
+    });
+}
+
 // Turns the form into a request. A key or value that was not edited keeps its stored bytes.
 function requestOf(form, topic, originals, storedHeaders) {
     const parameters = { topic };
     const record = { partition: form.partition.value, headers: headersOf(form.headers.value, storedHeaders) };
     for (const [index, part] of PARTS.entries()) {
         const original = originals[index];
-        const [text, encoding] = [form[part].value, form[`${part}Subject`]?.value ?? ''];
+        const [text, encoding] = [form[part].value, encodingOf(form, part)];
         if (form[part].disabled) {
             record[part] = null;
-        } else if (text === original?.text.replace(/\r\n?/g, '\n') && encoding === original.encoding) {
+        } else if (isUnedited(form, part, original)) {
             Object.assign(record, original.exact);
         } else if (part === 'key' && text === '') {
             record.key = null;
@@ -88,8 +104,7 @@ export function write(topic, onWritten, stored, decoded) {
         choices.hidden = !choices.hasChildNodes();
     });
     const form = ask(stored ? 'Edit and produce' : 'Produce a record', [
-        stored && note(`Produces a new record, and leaves offset ${stored.offset} as it is. `,
-            'If you change the key, clear the partition, so that the key chooses it.'),
+        stored && note(`Produces a new record, and leaves offset ${stored.offset} as it is.`),
         field('Key', { name: 'key', placeholder: 'null', value: originals[0]?.text ?? '' }),
         field('Value', { name: 'value', rows: 6, value: originals[1]?.text ?? '' }, 'textarea'),
         check('Tombstone', 'tombstone', 'true'),
@@ -111,6 +126,7 @@ export function write(topic, onWritten, stored, decoded) {
         // The form stays open, since the broker may ask for the partition.
         return false;
     });
+    if (stored) followKey(form, originals[0], stored.partition);
     form.tombstone.checked = stored?.value === null;
     form.tombstone.onchange = () => {
         reveal(form.value, !form.tombstone.checked);
