@@ -46,6 +46,9 @@ internal sealed class KeyScan(
     /// <summary>Whether a quota has throttled the last round, whose fetches may then be empty.</summary>
     private bool _isThrottled;
 
+    /// <summary>Whether a quota has throttled a search. Searching on would delay the user's consumers too.</summary>
+    private bool _hasMetQuota;
+
     /// <summary>Whether a request has failed, as it does without the Read ACL.</summary>
     public bool HasFailed { get; private set; }
 
@@ -57,7 +60,7 @@ internal sealed class KeyScan(
 
     private long SearchBytesLeft => limits.SearchBytes - _searchedBytes;
 
-    private bool MayFetch => !HasFailed && !index.IsFull && _searching.Elapsed < limits.Time;
+    private bool MayFetch => !HasFailed && !_hasMetQuota && !index.IsFull && _searching.Elapsed < limits.Time;
 
     /// <summary>Whether all records of a partition have been read.</summary>
     public bool HasRead(int partition) => _readUpTo[partition] >= _ends[partition];
@@ -160,6 +163,8 @@ internal sealed class KeyScan(
                     bytes += data.Records.Length;
                     Take(data, positions);
                 }
+
+                _hasMetQuota |= _isThrottled && _searching.IsRunning;
             });
         }
 
