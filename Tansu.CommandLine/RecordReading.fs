@@ -92,13 +92,13 @@ module internal RecordReading =
         oneOf "--compression" [ "none"; "gzip"; "snappy"; "lz4"; "zstd" ] "none"
 
     // The longer names are those of librdkafka's setting.
-    let private partitioner typed : string | null =
+    let private partitioner (others: string list) typed : string | null =
         match one "--partitioner" typed with
         | None -> null
         | Some "murmur2_random" -> "murmur2"
         | Some("consistent" | "consistent_random") -> "crc32"
         | Some "fnv1a_random" -> "fnv1a"
-        | Some name -> oneOf "--partitioner" [ "murmur2"; "crc32"; "fnv1a" ] name typed
+        | Some name -> oneOf "--partitioner" ([ "murmur2"; "crc32"; "fnv1a" ] @ others) name typed
 
     let private batchBytes fallback =
         size "--batch-bytes" 1 mostBatchBytes fallback
@@ -188,7 +188,7 @@ module internal RecordReading =
         {
             Topic = topic typed
             Partition = number "--partition" 0 Int32.MaxValue -1 typed
-            Partitioner = partitioner typed
+            Partitioner = partitioner [ "kcat" ] typed
             Key = text "--key" typed
             KeySeparator = one "--key-separator" typed |> Option.map unescape |> Option.toObj
             Headers = all "--header" typed |> List.map header |> Array.ofList
@@ -332,7 +332,7 @@ module internal RecordReading =
         {
             Selection = { consume typed with Topics = [| topic typed |] }
             TargetTopic = text "--to" typed
-            Partitioner = partitioner typed
+            Partitioner = partitioner [] typed
             Remaining = Array.ofList ranges
             SkipsRejected = has "--skip-rejected" typed
         }

@@ -14,7 +14,7 @@ type ProduceTask = {
     Topic: string
     /// The partition; -1 to choose it by the key, or in turn.
     Partition: int
-    /// The hash of keys: `murmur2`, `crc32` or `fnv1a`; null to follow the topic's records.
+    /// The hash of keys: `murmur2`, `crc32` or `fnv1a`. Null and `kcat` follow the topic's records if they can.
     Partitioner: string | null
     /// The key of every record; null for none.
     Key: string | null

@@ -44,6 +44,14 @@ internal sealed class KeyHash
         _ => throw new FormatException("partitioner must be murmur2, crc32 or fnv1a"),
     };
 
+    /// <summary>Returns the hash for a value of librdkafka's <c>partitioner</c>, or for none.</summary>
+    public static KeyHash OfLibrdkafka(string? partitioner) => partitioner switch
+    {
+        "murmur2" or "murmur2_random" => Java,
+        "fnv1a" or "fnv1a_random" => Sarama,
+        _ => Librdkafka,
+    };
+
     /// <summary>Returns the partition of a key.</summary>
     public int PartitionOf(ReadOnlySpan<byte> key, int partitionCount) => _partitionOf(key, partitionCount);
 

@@ -211,7 +211,12 @@ module AliasTable =
             both "-p|--partition -1" ""
             kcat "-X transactional.id=<id>" "--transactional-id <id>"
           ]
-        | "-P" -> [ kcat "<file>" "--whole-file <file>"; kcat "-q" "" ]
+        | "-P" -> [
+            kcat "<file>" "--whole-file <file>"
+            kcat "-q" ""
+            kcat "-X partitioner=<hash>|topic.partitioner=<hash>" "--partitioner <hash>"
+            unless (kcat "--partitioner|--partition" "--partitioner kcat")
+          ]
         | "cat consume" -> [
             both "-f <template>" "--format <template>"
             alias "kcat, Kafka" "-c|--max-messages <count>" "--count <count>"

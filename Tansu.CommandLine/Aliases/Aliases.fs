@@ -192,7 +192,7 @@ let private flagsRewritten (used: string list) (command: ClientCommand) (words: 
     [
         for alias in defaults do
             if not (List.exists (isOneOf alias.Typed) given) then
-                alias.Means
+                yield! wordsOf alias.Means
     ]
     @ List.concat meant
 

@@ -42,7 +42,8 @@ internal static class CatCommand
     {
         try
         {
-            var client = Clients.ClientOf(settings, version);
+            var protection = ClientProtection.Read(settings.Security, PasswordPrompt.Ask);
+            var client = new KafkaClient(Clients.OptionsOf(settings, version, protection));
             await using var _ = client.ConfigureAwait(false);
             switch (task)
             {
@@ -53,6 +54,8 @@ internal static class CatCommand
                     {
                         Encoders = encoders,
                         FollowsTopicHash = true,
+                        ConfiguredPartitioner =
+                            protection.Properties?["partitioner"] ?? protection.Properties?["topic.partitioner"],
                     };
                     return await command.RunAsync(cancellationToken).ConfigureAwait(false) ? 0 : 1;
                 case ClientTask.ConsumeRecords consume:

@@ -15,6 +15,8 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     /// <summary>The longest line or file.</summary>
     public const int MaxRecordBytes = 256 * 1024 * 1024;
 
+    private const string Kcat = "kcat";
+
     private readonly ConcurrentQueue<ProducerBatch> _free = [];
     private readonly Dictionary<int, ProducerBatch> _open = [];
     private readonly CompressionCodec _codec = Codecs.Named(task.Compression);
@@ -27,11 +29,23 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     /// <summary>Encode the JSON of keys and of values; null for those that have no subject.</summary>
     public (RecordEncoder? Keys, RecordEncoder? Values) Encoders { get; init; }
 
-    /// <summary>Whether keys join their earlier records in a compacted topic, instead of following murmur2.</summary>
+    /// <summary>Whether keys join their earlier records in a compacted topic, instead of following a hash.</summary>
     public bool FollowsTopicHash { get; init; }
+
+    /// <summary>The `partitioner` in the client's properties, which counts as it does for kcat.</summary>
+    public string? ConfiguredPartitioner { get; init; }
 
     /// <summary>Called before each read of the input, which is one line at a terminal.</summary>
     public Action? Prompt { get; init; }
+
+    private bool MayFollowTopic => FollowsTopicHash && task.Partitioner is null or Kcat;
+
+    private KeyHash Hash => task.Partitioner switch
+    {
+        null => KeyHash.Java,
+        Kcat => KeyHash.OfLibrdkafka(ConfiguredPartitioner),
+        var name => KeyHash.Named(name),
+    };
 
     // Stay well below the topic's limit, because compression makes some batches larger.
     private int BatchBytes => Math.Min(task.BatchBytes, _limits.MaxMessageBytes / 2);
@@ -101,10 +115,10 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         return isWritten;
     }
 
-    private KeyPlacer PlacerOf(int partitionCount) =>
-        task.Partitioner is null && FollowsTopicHash && _limits.IsCompacted
-            ? new KeyPlacement(client, task.Topic, partitionCount, searches: true, KeyScanLimits.OfCommand).PlaceAsync
-            : KeyPlacement.By(task.Partitioner is { } name ? KeyHash.Named(name) : KeyHash.Java, partitionCount);
+    private KeyPlacer PlacerOf(int count) => MayFollowTopic && _limits.IsCompacted
+        ? new KeyPlacement(client, task.Topic, count, searches: true, KeyScanLimits.OfCommand) { Usual = Hash }
+            .PlaceAsync
+        : KeyPlacement.By(Hash, count);
 
     private async Task<bool> EndTransactionAsync(RecordProducer producer, bool isCommit)
     {
@@ -303,9 +317,9 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         {
             _report.Note(place.Note);
         }
-        else if (record.Value is null && FollowsTopicHash && task.Partitioner is null && _limits == TopicLimits.Unknown)
+        else if (record.Value is null && MayFollowTopic && _limits == TopicLimits.Unknown)
         {
-            _report.Note($"the topic's configuration cannot be read, so tombstones follow {KeyHash.Java.Name}, and may "
+            _report.Note($"the topic's configuration cannot be read, so tombstones follow {Hash.Name}, and may "
                 + "miss their keys; specify the partitioner to choose the hash");
         }
 

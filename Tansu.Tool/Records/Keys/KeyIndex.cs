@@ -43,9 +43,6 @@ internal sealed class KeyIndex
         }
     }
 
-    /// <summary>Whether any value lies in another partition than murmur2's.</summary>
-    public bool ContradictsMurmur2 => _misfits[KeyHash.Java] > 0;
-
     /// <summary>Whether any value fits no known hash, as after partitions were added.</summary>
     public bool ContradictsAllHashes { get; private set; }
 
@@ -57,6 +54,9 @@ internal sealed class KeyIndex
 
     /// <summary>Ends the vote if the newest records were enough. Older ones may follow an earlier hash.</summary>
     public void CloseVote() => _hasVoted = Votes >= EnoughVotes;
+
+    /// <summary>Whether any value lies in another partition than a hash gives it.</summary>
+    public bool Contradicts(KeyHash hash) => _misfits[hash] > 0;
 
     /// <summary>Returns the number of votes that a hash fits.</summary>
     public int VotesFor(KeyHash hash) => _fitCounts[hash];

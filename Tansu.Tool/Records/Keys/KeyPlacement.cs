@@ -4,7 +4,7 @@ namespace Tansu.Tool.Records;
 
 /// <summary>The partition for a record with a key.</summary>
 /// <param name="Partition">The partition.</param>
-/// <param name="Note">A remark if murmur2 was left, or could not be confirmed. It never contains the key.</param>
+/// <param name="Note">A remark if the usual hash was left, or is unconfirmed. It never contains the key.</param>
 /// <param name="IsDoubtful">Whether the topic's records suggest that a tombstone would leave a value behind.</param>
 internal readonly record struct KeyPlace(int Partition, string? Note = null, bool IsDoubtful = false);
 
@@ -13,8 +13,9 @@ internal delegate ValueTask<KeyPlace> KeyPlacer(ReadOnlyMemory<byte> key, Cancel
 
 /// <summary>
 /// Places keys beside their earlier records. Clients differ in their hashes, and a record in another partition neither
-/// replaces nor deletes its key. Murmur2 applies unless a sample contradicts it. Then a key goes to the partition in
-/// which it already lies, and only other keys follow the hash that most of the sample fits.
+/// replaces nor deletes its key. The usual hash applies unless a sample contradicts it. Then a key goes to the
+/// partition in which it already lies, unless the topic has changed its hash and the key's new partition is unread.
+/// Other keys follow the hash that most of the sample fits.
 /// </summary>
 internal sealed class KeyPlacement
 {
@@ -57,6 +58,9 @@ internal sealed class KeyPlacement
         _scan = new(client, topic, partitionCount, _index, limits);
     }
 
+    /// <summary>The hash for a topic whose records do not contradict it.</summary>
+    public KeyHash Usual { get; init; } = KeyHash.Java;
+
     /// <summary>Places keys by one hash, without reading the topic.</summary>
     public static KeyPlacer By(KeyHash hash, int partitionCount) =>
         (key, _) => new(new KeyPlace(hash.PartitionOf(key.Span, partitionCount)));
@@ -71,7 +75,7 @@ internal sealed class KeyPlacement
         }
 
         // A sample of tombstones, or of very few keys, confirms nothing.
-        var needsSearch = _index.ContradictsMurmur2 || (_index.Votes < MinVotes && _index.HomesOf(key.Span) is []);
+        var needsSearch = _index.Contradicts(Usual) || (_index.Votes < MinVotes && _index.HomesOf(key.Span) is []);
         while (needsSearch && _hasSampled && _searches && _searchCount < 2 && _scan.CanSearch && !IsSettled(key.Span))
         {
             // A single key needs only its candidates. More keys are a list, for which a joint read saves round trips.
@@ -94,21 +98,21 @@ internal sealed class KeyPlacement
         return [.. partitions.Distinct()];
     }
 
-    // In a topic of a single hash, only a key that this tool has once placed by murmur2 can lie elsewhere.
+    // In a topic of a single hash, only a key that this tool has once placed by its usual hash can lie elsewhere.
     private int[] SearchedFor(ReadOnlySpan<byte> key) =>
-        IsUniform(_vote ?? HoldVote()) ? [KeyHash.Java.PartitionOf(key, _partitionCount)] : CandidatesOf(key);
+        IsUniform(_vote ?? HoldVote()) ? [Usual.PartitionOf(key, _partitionCount)] : CandidatesOf(key);
 
-    private bool IsUniform(Vote vote) => vote.Hash != KeyHash.Java && _index.ShareAgainst(vote.Hash) == 0;
+    private bool IsUniform(Vote vote) => vote.Hash != Usual && _index.ShareAgainst(vote.Hash) == 0;
 
     // Whether further reading cannot change a key's partition.
     private bool IsSettled(ReadOnlySpan<byte> key)
     {
         var vote = _vote ?? HoldVote();
         var byVote = vote.Hash.PartitionOf(key, _partitionCount);
-        var byMurmur2 = KeyHash.Java.PartitionOf(key, _partitionCount);
+        var byUsual = Usual.PartitionOf(key, _partitionCount);
         return HasRead(key)
             || (vote.IsOverwhelming && _index.HomesOf(key).Contains(new KeyHome(byVote, IsLive: true)))
-            || (IsUniform(vote) && (byMurmur2 == byVote || _scan.HasRead(byMurmur2)));
+            || (IsUniform(vote) && (byUsual == byVote || _scan.HasRead(byUsual)));
     }
 
     // Whether all partitions were read in which the key can lie.
@@ -117,12 +121,12 @@ internal sealed class KeyPlacement
 
     private KeyPlace Place(ReadOnlySpan<byte> key)
     {
-        var byMurmur2 = KeyHash.Java.PartitionOf(key, _partitionCount);
-        if (!_index.ContradictsMurmur2)
+        var byUsual = Usual.PartitionOf(key, _partitionCount);
+        if (!_index.Contradicts(Usual))
         {
             var isUnconfirmed = _hasSampled && _index.Votes < MinVotes && (_searches || _scan.HasFailed)
                 && _index.HomesOf(key) is [] && !HasRead(key);
-            return new(byMurmur2, isUnconfirmed ? NotFound(KeyHash.Java) : null);
+            return new(byUsual, isUnconfirmed ? NotFound(Usual) : null);
         }
 
         var vote = _vote ??= HoldVote();
@@ -142,7 +146,7 @@ internal sealed class KeyPlacement
             return new(byVote, NotFound(vote.Hash));
         }
 
-        var partition = homes.Contains(byVote) ? byVote : homes.Contains(byMurmur2) ? byMurmur2 : homes.Min();
+        var partition = homes.Contains(byVote) ? byVote : homes.Contains(byUsual) ? byUsual : homes.Min();
         if (homes.Length > 1 && _searches && Array.Exists(_index.HomesOf(key), static home => home.IsLive))
         {
             return new(
@@ -154,9 +158,9 @@ internal sealed class KeyPlacement
 
         return new(
             partition,
-            partition == byMurmur2 ? null
+            partition == byUsual ? null
             : partition == byVote ? vote.Note
-            : $"some keys go to the partitions of their earlier records, instead of following {KeyHash.Java.Name}");
+            : $"some keys go to the partitions of their earlier records, instead of following {Usual.Name}");
     }
 
     // Returns the partitions with a live value of the key, or if it has none anywhere, those in which it was deleted.
@@ -182,18 +186,16 @@ internal sealed class KeyPlacement
     {
         var best = KeyHash.All.MaxBy(_index.VotesFor)!;
         var hasWon = 4 * _index.VotesFor(best) >= 3 * _index.Votes
-            && _index.VotesFor(best) >= _index.VotesFor(KeyHash.Java) + MinVotes;
-        var hash = hasWon ? best : KeyHash.Java;
+            && _index.VotesFor(best) >= _index.VotesFor(Usual) + MinVotes;
+        var hash = hasWon ? best : Usual;
         var fits = _index.VotesFor(hash);
-        return new(hash, IsClear: 4 * fits >= 3 * _index.Votes, IsOverwhelming: 100 * fits >= 99 * _index.Votes);
+        var isClear = 4 * fits >= 3 * _index.Votes;
+        var note = hash != Usual ? $"keys are partitioned by {hash.Name}, like the topic's records"
+            : isClear ? null
+            : $"the topic's records follow no single hash, so new keys are partitioned by {hash.Name}{Remedy}";
+        return new(hash, isClear, IsOverwhelming: 100 * fits >= 99 * _index.Votes, note);
     }
 
     /// <summary>The hash of the newest records, and whether it fits 75% and 99% of the votes.</summary>
-    private sealed record Vote(KeyHash Hash, bool IsClear, bool IsOverwhelming)
-    {
-        public string? Note { get; } =
-            Hash != KeyHash.Java ? $"keys are partitioned by {Hash.Name}, like the topic's records"
-            : IsClear ? null
-            : $"the topic's records follow no single hash, so new keys are partitioned by {Hash.Name}{Remedy}";
-    }
+    private sealed record Vote(KeyHash Hash, bool IsClear, bool IsOverwhelming, string? Note);
 }

@@ -161,6 +161,43 @@ let private limited (user: User, bootstrap: string) =
     finally
         client.DisposeAsync().AsTask().Wait()
 
+let private underQuota (user: User, _) =
+    create user "t"
+
+    write user "t --partitioner crc32" (String('v', 1000)) (named "old" 30_000)
+    |> ignore
+
+    user.Run "quota set --user default consumer_byte_rate=200000"
+
+    let key =
+        named "new" 20
+        |> List.find (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
+
+    Expect.stringContains (write user "t" "v" [ key ]) "a limited search" "the search ends early"
+    user.Run "quota delete --user default consumer_byte_rate"
+    Expect.contains (live user "t") (key, hashed KeyHash.Librdkafka key) "the key follows the sample"
+
+let private asKcat (user: User, bootstrap: string) =
+    use scratch = new Scratch()
+    let settings = IO.Path.Combine(scratch.Path, "kcat.conf")
+    IO.File.WriteAllText(settings, "partitioner=fnv1a_random\n")
+    let keys = named "key" 40
+    let lines = [ for key in keys -> $"{key}=v" ]
+
+    for number, flags in List.indexed [ ""; " -p -1"; " -X partitioner=murmur2_random"; $" -F {settings}" ] do
+        for policy in [ "delete"; "compact" ] do
+            let topic = $"{policy}-{number}"
+            user.Run $"topic create {topic} -p 6 -c cleanup.policy={policy}"
+            let line = $"-P -t {topic} -K ={flags}"
+            user.Cat(line, lines) |> ignore
+            (shell "kcat" (words $"-b {bootstrap} {line}") (String.concat "\n" lines)).Wait()
+            Expect.equal (List.map fst (live user topic)) (List.sort keys) $"one partition for each key: {line}"
+
+    create user "java"
+    write user "java" "v" keys |> ignore
+    user.Cat("-P -t java -K =", lines) |> ignore
+    Expect.equal (live user "java") (placed KeyHash.Java keys) "keys of a compacted topic join their records"
+
 let private full () =
     let index = KeyIndex(2, null)
     let onlyOne = KeyIndex(2, [ ReadOnlyMemory(BitConverter.GetBytes 999_999) ])
@@ -182,6 +219,8 @@ let tests =
         for tier, name, check in
             [
                 Tier.ci, "keys of two client families stay in their partitions", twoFamilies
+                Tier.ci, "-P places keys as kcat does", asKcat
+                Tier.all, "a quota ends the search for a key", underQuota
                 Tier.all, "tombstones find keys in other and in several partitions", severalPlaces
                 Tier.all, "a search is bounded, and reports the keys that it may have missed", limited
             ] do
