@@ -280,18 +280,7 @@ module internal ClientReading =
         | Ok value when value >= 0L -> Ok value
         | _ -> Error "a whole number of at least 0"
 
-    /// Reads a time with its date, or `@` and a Unix time. Ten digits are seconds, since no record is from early 1970.
-    let time (text: string) : Result<int64, string> =
-        let styles = DateTimeStyles.AssumeUniversal ||| DateTimeStyles.AdjustToUniversal
-
-        match DateTimeOffset.TryParse(text.Replace(" UTC", "Z"), CultureInfo.InvariantCulture, styles) with
-        | true, value when Regex.IsMatch(text, @"^\d{4}-\d{2}-\d{2}([T ]\d{2}:\d{2}.*)?\z") ->
-            Ok(value.ToUnixTimeMilliseconds())
-        | _ ->
-            match offset (if text.StartsWith '@' then text.Substring 1 else "") with
-            | Ok seconds when seconds >= 1_000_000_000L && seconds < 10_000_000_000L -> Ok(seconds * 1000L)
-            | Ok timeMs -> Ok timeMs
-            | Error _ -> Error "a time such as 2026-01-31T12:00:00.000Z or 2026-01-31T12:00:00+01:00, or @milliseconds"
+    let time (text: string) = Units.pointInTime text
 
     let private isoDuration (text: string) : Result<int64, string> =
         let matched =

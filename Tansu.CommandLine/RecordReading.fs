@@ -217,13 +217,7 @@ module internal RecordReading =
         | _, Ok offset when offset >= 0L -> Ok(FromOffset offset)
         | _, Ok last when last > Int64.MinValue -> Ok(FromLast -last)
         | _ ->
-            let agoMs =
-                if text.StartsWith '-' then
-                    Units.tryTime (text.Substring 1)
-                else
-                    None
-
-            match time text, agoMs with
+            match time text, Units.tryAgo text with
             | Ok value, _ when value >= 0L -> Ok(FromTime value)
             | _, Some agoMs -> Ok(FromAgo agoMs)
             | _ ->

@@ -2,6 +2,7 @@ namespace Tansu.CommandLine
 
 open System
 open System.Globalization
+open System.Text.RegularExpressions
 
 /// Reads sizes and times, with or without a unit. An error says what is allowed.
 module Units =
@@ -49,6 +50,33 @@ module Units =
         match Int64.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture) with
         | true, value -> Some value
         | _ -> None
+
+    /// Returns the milliseconds of a time before now, such as `-10m`; none for any other text.
+    let tryAgo (text: string) =
+        if text.StartsWith '-' then
+            tryTime (text.Substring 1)
+        else
+            None
+
+    /// Reads a time with its date, or `@` and a Unix time. Ten digits are seconds, since no record is from early 1970.
+    let pointInTime (text: string) : Result<int64, string> =
+        let styles = DateTimeStyles.AssumeUniversal ||| DateTimeStyles.AdjustToUniversal
+
+        match DateTimeOffset.TryParse(text.Replace(" UTC", "Z"), CultureInfo.InvariantCulture, styles) with
+        | true, value when Regex.IsMatch(text, @"^\d{4}-\d{2}-\d{2}([T ]\d{2}:\d{2}.*)?\z") ->
+            Ok(value.ToUnixTimeMilliseconds())
+        | _ ->
+            match
+                bare (
+                    if text.StartsWith '@' then
+                        text.Substring(1).TrimStart '+'
+                    else
+                        ""
+                )
+            with
+            | Some seconds when seconds >= 1_000_000_000L && seconds < 10_000_000_000L -> Ok(seconds * 1000L)
+            | Some timeMs -> Ok timeMs
+            | None -> Error "a time such as 2026-01-31T12:00:00.000Z or 2026-01-31T12:00:00+01:00, or @milliseconds"
 
     /// Reads a size in bytes.
     let bytes (lowest: int64) (highest: int64) (text: string) : Result<int64, string> =

@@ -181,6 +181,14 @@ module FieldSyntax =
             "conditions can be joined only by 'and', and quotes must enclose a whole value"
             text
 
+    /// Reads an operand as `--from` reads a time, in milliseconds since 1970; null if it is no time.
+    [<CompiledName "TimeOf">]
+    let timeOf (nowMs: int64) (operand: string) : Nullable<int64> =
+        match Units.pointInTime operand, Units.tryAgo operand with
+        | Ok timeMs, _ -> Nullable timeMs
+        | _, Some agoMs -> Nullable(nowMs - agoMs)
+        | _ -> Nullable()
+
     /// Reads paths with commas between them.
     [<CompiledName "Paths">]
     let paths (text: string) : FieldPath array =

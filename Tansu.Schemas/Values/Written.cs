@@ -5,11 +5,12 @@ using System.Numerics;
 namespace Tansu.Schemas.Values;
 
 /// <summary>Reads and prints numbers, dates and times as people write them. Nothing is ever rounded.</summary>
-internal static class Written
+public static class Written
 {
     /// <summary>The most digits of a decimal, and the largest exponent. Longer numbers take too much work.</summary>
     public const int MaxDigits = 1000;
 
+    /// <summary>A unit of time, in nanoseconds.</summary>
     public const long NanosPerSecond = 1_000_000_000, NanosPerDay = 86_400 * NanosPerSecond;
 
     /// <summary>The day number of 1970-01-01.</summary>

@@ -16,6 +16,9 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
     private readonly TextSearch? _search = task.Search is null ? null : new(task.Search, ignoresCase: true);
     private readonly HashSet<string> _noted = [];
 
+    /// <summary>The current record's value and key with all their fields, once they are decoded.</summary>
+    private readonly (bool IsDone, ReadOnlyMemory<byte>? Json)[] _decoded = new (bool, ReadOnlyMemory<byte>?)[2];
+
     /// <summary>The conditions and columns.</summary>
     public FieldQuery Fields { get; } = QueryOf(task);
 
@@ -25,18 +28,21 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
 
     /// <summary>Creates a task's decoder, which fetches schemas only for the parts that the task reads.</summary>
     public static RecordDecoder? DecoderOf(
-        ConsumeTask task, RegistryClient? registry, KafkaClient client, TextWriter errors) => registry is null
-        ? null
-        : new(registry, new(client), task.IsReadable, errors)
+        ConsumeTask task, RegistryClient? registry, KafkaClient client, TextWriter errors)
+    {
+        var query = QueryOf(task);
+        return registry is null ? null : new(registry, new(client), task.IsReadable, errors)
         {
-            DecodesKeys = task.Decodes || QueryOf(task).ReadsKeys,
-            RequiresKeySchemas = task.Decodes || new FieldQuery(task.Conditions, [], isCsv: false).ReadsKeys,
-            DecodesValues = task.Decodes || QueryOf(task).ReadsValues,
+            DecodesKeys = task.Decodes || query.ReadsKeys,
+            RequiresKeySchemas = task.Decodes || query.TestsKeys,
+            DecodesValues = task.Decodes || query.ReadsValues,
         };
+    }
 
     /// <summary>Whether a record is selected. The decoder must have fetched the record's schemas.</summary>
     public bool Accepts(TopicPartition partition, in Record record)
     {
+        Array.Clear(_decoded);
         if (!Fields.IsIdle && !Fields.Accepts(partition, WithFields(partition, record)))
         {
             return false;
@@ -58,17 +64,17 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
             record with { Key = key, Value = AsPrinted(partition, record, isKey: false) ?? record.Value });
     }
 
-    /// <summary>Decodes a record for its fields. The result is valid until the decoder is used again.</summary>
+    /// <summary>Decodes the record that was tested last. The result is valid until the decoder is used again.</summary>
     public Record WithFields(TopicPartition partition, in Record record) => record with
     {
-        Key = decoder?.Decode(partition, record, isKey: true, hasAllFields: true) ?? record.Key,
-        Value = decoder?.Decode(partition, record, isKey: false, hasAllFields: true) ?? record.Value,
+        Key = AllFields(partition, record, isKey: true) ?? record.Key,
+        Value = AllFields(partition, record, isKey: false) ?? record.Value,
     };
 
-    /// <summary>Reports the fields that no record so far has had, each only once.</summary>
+    /// <summary>Reports the fields and conditions that no record so far has fitted, each only once.</summary>
     public void ReportFields(Action<string> report)
     {
-        foreach (var note in Fields.Notes().Where(one => _noted.Add(one.Text)))
+        foreach (var note in Fields.Notes().Where(one => _noted.Add(one.IsFound ? one.Subject : one.Text)))
         {
             report(note.Text);
         }
@@ -76,9 +82,20 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
 
     private static FieldQuery QueryOf(ConsumeTask task) => new(task.Conditions, task.Columns, task.IsCsv);
 
+    private ReadOnlyMemory<byte>? AllFields(TopicPartition partition, in Record record, bool isKey)
+    {
+        ref var part = ref _decoded[isKey ? 1 : 0];
+        if (!part.IsDone)
+        {
+            part = (true, decoder?.Decode(partition, record, isKey, hasAllFields: true));
+        }
+
+        return part.Json;
+    }
+
     // Columns are always decoded.
     private ReadOnlyMemory<byte>? AsPrinted(TopicPartition partition, in Record record, bool isKey) =>
-        Fields.Row.Columns.Length > 0 ? decoder?.Decode(partition, record, isKey, hasAllFields: true)
+        Fields.Row.Columns.Length > 0 ? AllFields(partition, record, isKey)
         : task.Decodes ? decoder?.Decode(partition, record, isKey)
         : null;
 

@@ -235,6 +235,7 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
                     : $"to skip {ThemOrIt}{caveat}, rerun with --resume {_others}",
                 $"to retry {ThemOrIt} after a fix{caveat}, rerun with --resume {_remaining}",
             ];
+        advice = [.. advice, .. FixedTimes()];
         onUnfinished(string.Join("; ", advice));
         resender.ReportRejections(output);
         ReportSkipped();
@@ -250,6 +251,10 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
         }
     }
 
+    // A time such as -10m would select other records in a later run.
+    private IEnumerable<string> FixedTimes() =>
+        source.FixedTimes.Select(static one => $"with --resume, replace the relative time by --where '{one}'");
+
     private void ReportSkipped()
     {
         if (!task.SkipsRejected || resender.RejectedCount == 0)
@@ -261,6 +266,7 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
         if (resender.RejectedCount <= MaxRetried)
         {
             output.Notice($"to retry the skipped records after a fix, use --resume {resender.RejectedOffsets()}");
+            Array.ForEach([.. FixedTimes()], output.Notice);
         }
 
         if (resender.RejectedCount == _planned)

@@ -15,7 +15,10 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
 
     private readonly RecordFilter _filter = new(task.Selection, decoder);
 
-    /// <summary>Reports the fields of `--where` that no record has had.</summary>
+    /// <inheritdoc cref="FieldQuery.FixedTimes"/>
+    public IEnumerable<string> FixedTimes => _filter.Fields.FixedTimes;
+
+    /// <inheritdoc cref="RecordFilter.ReportFields"/>
     public void ReportFields() => _filter.ReportFields(output.Notice);
 
     /// <summary>Finds the offsets to read, in order. Records that arrive later lie outside them.</summary>

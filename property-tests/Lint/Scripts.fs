@@ -140,6 +140,7 @@ let tests =
                 "--cache-dir=/dev/null"
             ]
 
-            expectClean mypy (fun path -> Regex.IsMatch(path, @"^property-tests/(Schemas|Lake/Readers|Images)/.*\.py$"))
+            expectClean mypy (fun path ->
+                Regex.IsMatch(path, @"^property-tests/(Schemas|Lake/Readers|Images|Tool)/.*\.py$"))
     ]
     |> Tier.ci

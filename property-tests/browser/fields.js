@@ -93,6 +93,7 @@ async function filtering(user, producer) {
 
     for (const [where, text] of [
         ['status: "PAID"', '2 records'], ['item.cuont>2', 'Did you mean item.count?'], ['status', 'expected a field'],
+        ['status=PAID,FAILED', 'Lists and wildcards are not supported'], ['status=PAID and timestamp>-1h', '2 records'],
         ['img=1', 'They have id, status, item, item.count, note, "<img src=x'],
     ]) {
         await type('Where', where);

@@ -22,7 +22,9 @@ internal sealed class FieldQuery
     /// <summary>Creates the query of `--where`, `--fields` and `--csv`.</summary>
     public FieldQuery(FieldCondition[] conditions, FieldPath[] columns, bool isCsv)
     {
-        _tests = Array.ConvertAll(conditions, static condition => new FieldTest(condition));
+        // A time such as -10m stays the same from a preview to its execution.
+        var nowMs = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
+        _tests = Array.ConvertAll(conditions, condition => new FieldTest(condition, nowMs));
         _columns = Array.ConvertAll(columns, static path => new RecordField(path));
         Row = new(isCsv && columns.Length == 0
             ? [new("topic"), new("partition"), new("offset"), new("timestamp"), new("key"), new("value")]
@@ -39,6 +41,12 @@ internal sealed class FieldQuery
 
     public bool ReadsKeys { get; }
 
+    /// <summary>Whether a condition reads keys, and not only a column.</summary>
+    public bool TestsKeys => Array.Exists(_tests, static test => test.Field.Part == RecordPart.Key);
+
+    /// <summary>The conditions with a time before now, written with the time that it stands for.</summary>
+    public IEnumerable<string> FixedTimes => _tests.Select(static test => test.WithFixedTime).OfType<string>();
+
     public bool ReadsValues { get; }
 
     /// <summary>Whether any record has been tested.</summary>
@@ -53,7 +61,7 @@ internal sealed class FieldQuery
         var holds = true;
         foreach (var test in _tests)
         {
-            // Test even a rejected record, or a later condition's field would count as missing.
+            // Test even a rejected record, or a later condition would seem to match nothing.
             if (holds || !test.IsSettled)
             {
                 holds &= test.Holds(source, decoded);
@@ -79,9 +87,9 @@ internal sealed class FieldQuery
             notes.Add(new(subject, IsFound: false, _known.Explain(field.Text)));
         }
 
-        foreach (var test in _tests.Where(static one => one.Mismatch is not null))
+        foreach (var test in _tests.Where(static one => one.Note is not null))
         {
-            notes.Add(new(test.Text, IsFound: true, test.Mismatch!));
+            notes.Add(new(test.Text, IsFound: true, test.Note!));
         }
 
         return notes;

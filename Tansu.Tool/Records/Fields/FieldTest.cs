@@ -1,18 +1,23 @@
+using System.Buffers;
 using System.Text;
 using Tansu.Client;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Schemas.Json;
+using Tansu.Tool.Terminal;
 
 namespace Tansu.Tool.Records;
 
 /// <summary>
 /// Tests one condition on records. Strings that hold a number compare as numbers, because 64-bit integers, decimals and
-/// headers are written so.
+/// headers are written so. Strings that hold a time compare as instants.
 /// </summary>
 internal sealed class FieldTest
 {
     private const int MaxExampleBytes = 40;
+    private const int MaxExamples = 3;
+
+    private static readonly SearchValues<char> PatternSigns = SearchValues.Create(",;|*?%");
 
     private readonly FieldVisitor _visitor;
     private readonly byte[] _operand;
@@ -23,10 +28,16 @@ internal sealed class FieldTest
     private readonly bool _isQuoted;
     private readonly bool _isNumber;
     private readonly double _rounded;
+    private readonly Int128? _time;
+    private readonly bool _isLikeTime;
+    private readonly bool _isLikePattern;
+    private readonly List<byte[]> _examples = [];
     private bool _hasCompared;
-    private string? _example;
+    private bool _hasHeld;
+    private bool _hasExcluded;
+    private bool _hasMetTime;
 
-    public FieldTest(FieldCondition condition)
+    public FieldTest(FieldCondition condition, long nowMs)
     {
         var comparison = condition.Comparison;
         Field = new(condition.FieldPath);
@@ -40,6 +51,15 @@ internal sealed class FieldTest
         _isQuoted = condition.IsOperandQuoted;
         _isNumber = JsonTokens.IsNumber(_operand, out _rounded)
             && (IsOrder || !(_isQuoted || HasLeadingZero(_operand)));
+        _time = FieldTimes.OfOperand(condition.Operand, nowMs);
+        if (IsOrder && _time is not null && condition.Operand[0] == '-')
+        {
+            var timeMs = FieldSyntax.TimeOf(nowMs, condition.Operand).GetValueOrDefault();
+            WithFixedTime = Field.Text + comparison + HistoryText.Moment(timeMs);
+        }
+
+        _isLikeTime = FieldTimes.IsBeginning(_operand) || FieldTimes.Of(_operand) is not null;
+        _isLikePattern = _time is null && IsLikePattern(condition.Operand);
     }
 
     public RecordField Field { get; }
@@ -47,19 +67,51 @@ internal sealed class FieldTest
     /// <summary>The condition, for messages.</summary>
     public string Text { get; }
 
-    /// <summary>Whether a record has shown that the condition can hold.</summary>
-    public bool IsSettled => IsOrder ? _hasCompared : Field.IsFound;
+    /// <summary>The condition with a date in place of a time such as -10m; null if it has no such time.</summary>
+    public string? WithFixedTime { get; }
 
-    /// <summary>The reason why no value that was found could be compared; null if there is none.</summary>
-    public string? Mismatch => _hasCompared || _example is null
-        ? null
-        : $"the condition {Text} compares {(_isNumber ? "a number" : "text")} with values such as {_example}";
+    /// <summary>Whether records have shown that the condition works, so that it needs no more of them.</summary>
+    public bool IsSettled => _hasHeld && !MayExcludeNone;
+
+    /// <summary>The reason to doubt the results so far; null if there is none.</summary>
+    public string? Note => _examples.Count == 0 ? null : Doubt is { } doubt ? doubt + Advice : null;
 
     private bool IsOrder => _acceptsLess || _acceptsGreater;
 
+    // A value that equals the operand shows that it was meant literally.
+    private bool MayExcludeNone => _isLikePattern && (IsOrder || _isNegated) && !_hasExcluded;
+
+    private bool MistakesTime => _hasMetTime && _time is null && (!_isLikeTime || _isNumber || !IsOrder);
+
+    private string? Doubt =>
+        IsOrder && (!_hasCompared || (MistakesTime && !_isNumber))
+            ? $"the condition {Text} compares {Kind} with {Examples}"
+        : !_hasHeld ? $"the condition {Text} matches none of the scanned records, which have {Examples}"
+        : MayExcludeNone ? $"the condition {Text} excludes none of the scanned records, which have {Examples}"
+        : null;
+
+    private string Kind => _isNumber ? "a number" : _time is null ? "text" : "a time";
+
+    private string Examples => $"values such as {string.Join(", ", _examples.Select(Encoding.UTF8.GetString))}";
+
+    private string Advice =>
+        _isLikePattern ? ". Lists and wildcards are not supported, so use one exact value in each condition"
+        : MistakesTime ? ". Write a time as 2026-01-31T12:00:00Z, -10m for ten minutes ago, or @milliseconds"
+        : "";
+
     /// <summary>Whether a record meets the condition. A record without the field never does.</summary>
-    public bool Holds(TopicPartition source, in Record record) =>
-        Field.Visit(source, record, _visitor) ? !_isNegated : _isNegated && Field.Count > 0;
+    public bool Holds(TopicPartition source, in Record record)
+    {
+        var holds = Field.Visit(source, record, _visitor) ? !_isNegated : _isNegated && Field.Count > 0;
+        _hasHeld |= holds;
+        _hasExcluded |= !holds && Field.Count > 0;
+        return holds;
+    }
+
+    private static bool IsLikePattern(string operand) =>
+        operand.AsSpan().ContainsAny(PatternSigns)
+        || operand is ['[' or '(' or '{' or '^', ..] or [.., '$'] or ['/', .., '/']
+        || operand.Contains(" or ", StringComparison.OrdinalIgnoreCase);
 
     // Postal codes and the like are equal only as text.
     private static bool HasLeadingZero(ReadOnlySpan<byte> number) =>
@@ -80,6 +132,13 @@ internal sealed class FieldTest
 
         var text = isJson ? JsonTokens.TextOf(value) : value;
         var isNull = isJson && value.SequenceEqual("null"u8);
+        var isTimestamp = Field.Part == RecordPart.Timestamp && !isJson;
+        Remember(value, text);
+        if (_time is { } wanted && (IsOrder || !_isQuoted || isTimestamp) && FieldTimes.Of(text) is { } time)
+        {
+            return AcceptsOrder(time.CompareTo(wanted));
+        }
+
         if (!IsOrder)
         {
             return text.SequenceEqual(_operand)
@@ -88,16 +147,37 @@ internal sealed class FieldTest
                     && Compare(text, near) == 0;
         }
 
-        if (isNull || (isJson && value is [(byte)'[' or (byte)'{', ..])
-            || JsonTokens.IsNumber(text, out var rounded) != _isNumber)
+        // As text, -10m would be before every date.
+        return !isNull && !(isJson && value is [(byte)'[' or (byte)'{', ..])
+            && (_isLikeTime || (_time is null && !isTimestamp))
+            && JsonTokens.IsNumber(text, out var rounded) == _isNumber
+            && AcceptsOrder(_isNumber ? Compare(text, rounded) : text.SequenceCompareTo(_operand));
+    }
+
+    private bool AcceptsOrder(int order)
+    {
+        _hasCompared = true;
+        return order < 0 ? _acceptsLess : order > 0 ? _acceptsGreater : _acceptsEqual;
+    }
+
+    private void Remember(ReadOnlySpan<byte> value, ReadOnlySpan<byte> text)
+    {
+        if (_examples.Count == MaxExamples)
         {
-            _example ??= isNull ? null : Encoding.UTF8.GetString(value[..Math.Min(value.Length, MaxExampleBytes)]);
-            return false;
+            return;
         }
 
-        _hasCompared = true;
-        var order = _isNumber ? Compare(text, rounded) : text.SequenceCompareTo(_operand);
-        return order < 0 ? _acceptsLess : order > 0 ? _acceptsGreater : _acceptsEqual;
+        var example = value[..Math.Min(value.Length, MaxExampleBytes)];
+        foreach (var known in _examples)
+        {
+            if (example.SequenceEqual(known))
+            {
+                return;
+            }
+        }
+
+        _hasMetTime |= FieldTimes.Of(text) is not null;
+        _examples.Add(example.ToArray());
     }
 
     // Rounding keeps the order, so only numbers that round alike need all their digits.

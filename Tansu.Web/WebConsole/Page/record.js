@@ -272,7 +272,7 @@ export function record({ name: topic, parameters, session }) {
         const finding = Promise.resolve(parameters.offset ?? firstOffset(topic, partition, from));
         const reading = finding.then(offset => readWhole(source, { partition, offset }));
         const shown = await reading.then(found => withDeletion(source, found)).then(
-            found => [element('h2', `Partition ${partition}, offset ${found.offset} · ${time(found.timestamp)}`),
+            found => [element('h2', `Partition ${partition}, offset ${found.offset} · ${exactTime(found.timestamp)}`),
                 found.offset > +from && note(`This is the next record, because offset ${from} ${GAP}.`),
                 ...details(source, found)],
             async error =>

@@ -115,6 +115,72 @@ let private numbers () =
 
     expectAll false value [ "id=9007199254740992"; "price=\"4.5\""; "zip=1234"; "debt<abc" ]
 
+let private times () =
+    let recent = DateTime.UtcNow.AddMinutes(-5.0).ToString "O"
+
+    let value =
+        """{"at":"2026-01-31T23:30:00.000000001-05:00","local":"2026-01-31T12:00:00","day":"2026-01-31",
+            "java":"2026-01-31T13:00+01:00[Europe/Paris]","sql":"2026-01-31 13:00:00,5 +0100","delta":"-10m",
+            "file":"2026-01-31-b.csv","german":"31.01.2026","epoch":1769860800000,"recent":"RECENT"}"""
+            .Replace("RECENT", recent)
+
+    expectAll true value [
+        "at>2026-02-01T04:30Z"
+        "at=2026-02-01T04:30:00.000000001Z"
+        "at>=2026-01"
+        "local=2026-01-31 13:00+01:00"
+        "local=@1769860800"
+        "day=2026-01-31"
+        "day=\"2026-01-31\""
+        "java=2026-01-31T12:00Z"
+        "sql=@1769860800500"
+        "recent>-10m and recent<-1m"
+        "delta=-10m"
+        "file>2026-01-31"
+        "timestamp=\"1970-01-01T01:00:00+01:00\""
+        "timestamp<1970-02"
+        "timestamp<-1h"
+    ]
+
+    expectAll false value [
+        "at<2026-02-01"
+        "local=\"2026-01-31 12:00\""
+        "local!=2026-01-31T12:00Z"
+        "recent>-1m"
+        "german>-10m"
+        "epoch>-10m"
+        "timestamp>-10m"
+        "timestamp>10m"
+        "timestamp<yesterday"
+        "timestamp<1971-01-01T00:00:00 CET"
+    ]
+
+let private judged () =
+    // That client brings Debian's Python.
+    Machine.need "old-librdkafka"
+    let script = "property-tests/Tool/Commands/Daily/conditions.py"
+
+    let verdicts =
+        json (Machine.expectSuccess [ "/usr/bin/python3"; script; string Check.seed ])
+
+    let records = [|
+        for one in (at "records" verdicts).EnumerateArray() ->
+            let value = ReadOnlyMemory(Encoding.UTF8.GetBytes(text "value" one))
+            Record(0L, number "timestamp" one, Nullable(), Nullable value, RecordHeaders())
+    |]
+
+    for verdict in (at "queries" verdicts).EnumerateArray() do
+        let query = queryOf (text "where" verdict)
+
+        let selected = [
+            for index in 0 .. records.Length - 1 do
+                if query.Accepts(source, &records[index]) then
+                    index
+        ]
+
+        let expected = [ for index in (at "selected" verdict).EnumerateArray() -> index.GetInt32() ]
+        Expect.equal selected expected (text "where" verdict)
+
 let private wrongUsage () =
     for flags, reason in
         [
@@ -142,7 +208,13 @@ let private notes () =
             "a.b=1", [ "Did you mean \"a.b\"?" ]
             "zzz=1", [ "They have note, inner" ]
             "status>5", [ "compares a number with values such as \"FAILED\"" ]
-            "status=OK and item.count=1", []
+            "status=OK and item.count=10", [ "scanned records, which have values such as \"FAILED\"" ]
+            "status=FAILED,NEW and tags=x|y and title=War*", List.replicate 3 "Lists and wildcards are not supported"
+            "status!=FAILED,NEW", [ "excludes none" ]
+            "status!=OK and url=http://x/?a=b and day>=2026-01", []
+            "day<yesterday", [ "compares text with values such as \"2026-01-31\". Write a time as" ]
+            "timestamp>1769860800000", [ "or @milliseconds" ]
+            "item.count>-10m", [ "compares a time with values such as 10" ]
         ] do
         let query, record = queryOf where, recordOf order
         query.Accepts(source, &record) |> ignore
@@ -231,7 +303,11 @@ let private printing (user: User, _: RealBroker, _: Scratch) =
 let private warnings (user: User, _: RealBroker, _: Scratch) =
     Expect.stringContains (user.Cat "consume t --format csv").Error "for CSV, use --csv" "the warning"
     Expect.stringContains (user.Cat "consume t --fields Status").Error "Did you mean status?" "a column"
-    Expect.equal (user.Cat "consume t --where status=none").Error "" "the field exists"
+    Expect.equal (user.Cat "consume t --where status=FAILED").Error "" "a match"
+    Expect.stringContains (user.Cat "consume t --where status=none").Error "such as \"FAILED\"" "no match"
+    Expect.stringContains (user.Resend "t --to t --where status!=FAIL*").Error "wildcards" "a pattern"
+    let stopped = user.Resend("t --to t --where timestamp>-1h --execute", _.Cancel())
+    Expect.isMatch stopped.Error @"with --resume, .* --where 'timestamp>\d{4}-.*Z'" "a later run keeps the time"
     Expect.stringContains (user.Resend "t --to t --where header.sorce=web").Error "header.source?" "a resend"
 
 /// Consumes with a registry in the environment. Its flag would imply `--decode`.
@@ -291,6 +367,40 @@ let private schemas (user: User, broker: RealBroker, scratch: Scratch) =
         let resent = user.Resend $"{file} --to {file} --where n<10 --execute {registry}"
         Expect.stringContains resent.Output "1 of 1 record resent" file
 
+let private schemaTimes (user: User, broker: RealBroker, scratch: Scratch) =
+    let registry = $"--registry {broker.Registry}"
+
+    let avro (logical: string) =
+        $"{{'type':'record','name':'T','fields':[{{'name':'at','type':{{'type':'long','logicalType':'{logical}'}}}}]}}"
+
+    let protobuf =
+        "syntax = 'proto3'; import 'google/protobuf/timestamp.proto'; message T { google.protobuf.Timestamp at = 1; }"
+
+    for file, schema, zone in
+        [
+            "millis.avsc", avro "timestamp-millis", "Z"
+            "local.avsc", avro "local-timestamp-micros", ""
+            "time.proto", protobuf, "Z"
+            "time.json", "{'type':'object','properties':{'at':{'type':'string','format':'date-time'}}}", "+00:00"
+        ] do
+        let path = Path.Combine(scratch.Path, file)
+        File.WriteAllText(path, schema.Replace('\'', '"'))
+        user.Run $"schema register {file} {path} {registry}"
+
+        let lines = [
+            for second in [ "00"; "00.250" ] -> $"{{'at':'2025-01-31T12:00:{second}{zone}'}}"
+        ]
+
+        user.Cat($"produce {file} --value-subject {file} {registry}", lines) |> ignore
+
+        for where, offsets in
+            [
+                "at>2025-01-31T13:00+01:00", "1"
+                "at=2025-01-31T07:00-05:00", "0"
+                "at<-1s", "01"
+            ] do
+            Expect.equal (user.Read $"{file} --where {where} --format %%o {registry}") offsets $"{file}: {where}"
+
 let private numericKeys (user: User, broker: RealBroker, _: Scratch) =
     let keys = [ "AAAAAAAAACo="; "AAABi8/laAA=" ]
     user.Write("longs", [ for key in keys -> $"{{'partition':0,'keyBase64':'{key}','value':'v'}}" ])
@@ -344,8 +454,10 @@ let tests =
     testList "fields" [
         testCase "conditions are read as people type them" forms
         testCase "numbers are compared exactly, even in strings" numbers
+        testCase "times are compared as instants, and other text as text" times
+        Tier.ci (testCase "random conditions select the records that Python selects" judged)
         testCase "a wrong condition is rejected with its reason" wrongUsage
-        testCase "a path that no record has is reported with the nearest ones" notes
+        testCase "a path or a condition that fits no record gets a note" notes
         testCase "a formula stays text in CSV" formulas
         testCase "the scanner finds what a parser finds" (fun () -> List.iter scanning [ 0..499 ])
 
@@ -359,7 +471,7 @@ let tests =
 
                 use broker = RealBroker.Start(scratch.Path, flags)
 
-                for step in [ printing; warnings; schemas; numericKeys; skipping ] do
+                for step in [ printing; warnings; schemas; schemaTimes; numericKeys; skipping ] do
                     step (User broker, broker, scratch)
         )
     ]
