@@ -27,11 +27,13 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
     private async Task GetAsync(Owner owner, string[] names, bool defaults, bool explain, CancellationToken cancellationToken)
     {
         var listed = await DescribeAsync(owner, cancellationToken);
-        var hasOwnDefaults = owner.Resource == ConfigResourceType.Group
-            && (defaults || names.Length > 0)
-            && (await _admin.AnyFeaturesAsync(cancellationToken)).FormatLevel > 0;
-        var unlisted = hasOwnDefaults ? OwnGroupDefaults() : Unlisted;
-        Config[] all = [.. listed.UnionBy(unlisted, static one => one.Name)];
+        Config[] all = [.. listed.UnionBy(Unlisted, static one => one.Name)];
+        if (Array.Exists(names, name => !Array.Exists(all, config => config.Name == name))
+            || (defaults && owner.Resource == ConfigResourceType.Group))
+        {
+            all = [.. all.UnionBy(await UnsetAsync(owner, names, cancellationToken), static one => one.Name)];
+        }
+
         foreach (var name in names)
         {
             if (!Array.Exists(all, config => config.Name == name))
@@ -87,9 +89,36 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
         });
     }
 
-    private static IEnumerable<Config> OwnGroupDefaults() => Domain.GroupConfig.definitions
-        .Where(static one => one.Name.StartsWith("tansu.", StringComparison.Ordinal))
-        .Select(ConfigWords.DefaultOf);
+    /// <summary>Finds the configurations that a cluster accepts, but lists only once they are set.</summary>
+    private async Task<List<Config>> UnsetAsync(Owner owner, string[] names, CancellationToken cancellationToken)
+    {
+        var unset = new List<Config>();
+        if (owner is { Resource: ConfigResourceType.Broker, Name: "" })
+        {
+            var id = (await client.MetadataAsync([], cancellationToken)).Nodes.Keys.Min();
+            var ofBroker = await DescribeAsync(Owner.Of(ConfigOwner.NewOfBroker(id)), cancellationToken);
+            unset.AddRange(ofBroker);
+            foreach (var config in ofBroker.Where(one => names.Contains(one.Name) && ConfigWords.IsOfOneBroker(one)))
+            {
+                output.Notice($"{config.Name} is not set for all brokers, so this is the value of broker {id}");
+            }
+        }
+
+        if ((await _admin.AnyFeaturesAsync(cancellationToken)).FormatLevel > 0)
+        {
+            var own = owner.Resource switch
+            {
+                ConfigResourceType.Topic => Domain.TopicConfig.definitions,
+                ConfigResourceType.Group => Domain.GroupConfig.definitions.Where(
+                    one => one.Name.StartsWith("tansu.", StringComparison.Ordinal) || names.Contains(one.Name)),
+                _ => names.Where(Domain.PrefixLimits.isLimit).Select(Domain.PrefixLimits.definitionOf)
+                    .Concat(Domain.BrokerConfig.definitions),
+            };
+            unset.AddRange(own.Select(ConfigWords.DefaultOf));
+        }
+
+        return unset;
+    }
 
     private void Explain(Config[] configs)
     {

@@ -9,6 +9,7 @@ internal static class ConfigWords
     public const sbyte TopicSource = 1;
 
     private const sbyte DefaultSource = 5;
+    private const sbyte DynamicBrokerSource = 2;
     private const sbyte DynamicDefaultSource = 3;
     private const sbyte StaticBrokerSource = 4;
 
@@ -23,11 +24,15 @@ internal static class ConfigWords
             Documentation = definition.Documentation,
         };
 
+    /// <summary>Whether a value may differ between brokers.</summary>
+    public static bool IsOfOneBroker(DescribeConfigsResponse.DescribeConfigsResourceResult config) =>
+        config.ConfigSource is DynamicBrokerSource or StaticBrokerSource;
+
     /// <summary>The source of a value.</summary>
     public static string Source(sbyte source) => source switch
     {
         TopicSource => "DYNAMIC_TOPIC_CONFIG",
-        2 => "DYNAMIC_BROKER_CONFIG",
+        DynamicBrokerSource => "DYNAMIC_BROKER_CONFIG",
         DynamicDefaultSource => "DYNAMIC_DEFAULT_BROKER_CONFIG",
         StaticBrokerSource => "STATIC_BROKER_CONFIG",
         DefaultSource => "DEFAULT_CONFIG",

@@ -100,4 +100,28 @@ let private brokers =
             Expect.stringContains said "there is no broker 99" "which"
         })
 
-let tests = testList "config" [ topics; groups; brokers ]
+let private unset =
+    testCaseTask "that can be set is never called unknown" (fun () ->
+        task {
+            use scratch = new Scratch()
+            use broker = start scratch
+            let! _ = succeed broker.Bootstrap [ "topic"; "create"; "t" ]
+
+            for owner, name, value in
+                [
+                    [ "--broker"; "default" ], "log.segment.bytes", "1073741824"
+                    [ "--broker"; "default" ], "tansu.max.partitions.ads.", "-1"
+                    [ "--broker"; "1" ], "leader.replication.throttled.rate", "9223372036854775807"
+                    [ "--topic"; "t" ], "tansu.lake", "none"
+                ] do
+                let! output = succeed broker.Bootstrap ([ "config"; "get"; name ] @ owner)
+                Expect.equal (List.tail (cells output)) [ [ name; value; "DEFAULT_CONFIG" ] ] name
+
+            let get = [ "config"; "get"; "--broker"; "default" ]
+            let! error = fail broker.Bootstrap (get @ [ "log.retension.ms" ])
+            Expect.stringContains error "Did you mean 'log.retention.ms'" "a misspelling"
+            let! ran = run broker.Bootstrap (get @ [ "node.id" ])
+            Expect.stringContains ran.Error "this is the value of broker 1" "a setting of each broker"
+        })
+
+let tests = testList "config" [ topics; groups; brokers; unset ]
