@@ -180,7 +180,7 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
         _entryTimes.Clear();
     }
 
-    /// <summary>Updates a group's positions, and returns those that are before the end of their partition.</summary>
+    /// <summary>Updates a group's positions, and returns those that have a lag or a recent loss.</summary>
     private List<Watched> Observe(string groupId, Group? group, IEnumerable<GroupPosition> positions, long nowMs)
     {
         var watched = new List<Watched>();
@@ -193,13 +193,13 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
             var shard = cluster.ShardOf(topic, index);
             var partition = shard.Partition(key);
             var next = Math.Max(offset, partition.LogStartOffset);
-            if ((isRunning ? offset : next) >= partition.HighWatermark)
+            var one = _positions.Find((groupId, key));
+            if ((isRunning ? offset : next) >= partition.HighWatermark && !Expiry.outlastsLag(one?.Unread))
             {
                 _positions.Remove((groupId, key));
                 continue;
             }
 
-            var one = _positions.Find((groupId, key));
             var hasRecords = next < partition.HighWatermark;
             var position = TimeLag.observe(nowMs, next, commitMs, hasRecords ? one?.Position : null);
             one ??= new(topic, shard, key) { Position = position };
@@ -208,7 +208,7 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
             one.HasRecords = hasRecords;
             one.Due = hasRecords ? one.Due : null;
             one.Unread = isRunning && group is not null
-                ? Expiry.observe(group, offset, commitMs, SightOf(one, nowMs), one.Unread)
+                ? Expiry.observe(() => CleanupOf(topic), group, offset, commitMs, SightOf(one, nowMs), one.Unread)
                 : null;
             one.IsKept = _positions.TryKeep((groupId, key), one, rank, nowMs);
             watched.Add(one);
@@ -247,21 +247,19 @@ internal sealed class LagWatch(Cluster cluster, ILogger log, TimeProvider clock)
         {
             var lagMs = one.HasRecords ? TimeLag.lagMs(sight, one.Position) : 0;
             var isStalled = runs is not null && Stall.isStalled(nowMs, runs, isBusy, one.Topic.Name, one.Position);
-            var expired = group is null || one.Unread is null ? 0 : Expiry.count(group, lagMs, sight, one.Unread);
-            var isReported = expired > 0
-                && runs!.Reads.Value(one.Topic.Name)
-                && Expiry.isReported(RetentionMsOf(one.Topic), one.Unread!);
+            var expired = group is null || one.Unread is null
+                ? 0
+                : Expiry.count(() => CleanupOf(one.Topic), group, lagMs, sight, one.Unread);
             return new(one.Topic, one.Key.Partition, lagMs, isStalled)
             {
-                ExpiredRecords = isReported ? expired : 0,
+                ExpiredRecords = expired > 0 && runs!.Reads.Value(one.Topic.Name) ? expired : 0,
                 IsUndecided = one is { IsKept: true, HasRecords: true }
                     && TimeLag.isUndecided(one.CanStall, isNewRun, sight, one.Position),
             };
         }
-
-        long RetentionMsOf(Topic topic) =>
-            CleanupModule.ofConfigs(Catalog.configsOf(cluster.Catalog, topic)).RetentionMs;
     }
+
+    private Cleanup CleanupOf(Topic topic) => CleanupModule.ofConfigs(Catalog.configsOf(cluster.Catalog, topic));
 
     /// <summary>Takes the next searches that are still needed. Positions in the same chunk share one.</summary>
     private List<Watched[]> TakeDue()

@@ -54,8 +54,8 @@ type private Scene(rig: Rig, node: Node) =
             Expect.equal response.Topics[0].Partitions[0].LowWatermark offset "deleted"
         }
 
-    /// Lets seconds pass, and then checks the metric.
-    member _.After(count: int, expected: int, what: string) =
+    /// Lets seconds pass, and then reads the metric.
+    member _.CountAfter(count: int) =
         task {
             let broker, text = node.Desk.Broker, PrometheusText()
 
@@ -71,7 +71,13 @@ type private Scene(rig: Rig, node: Node) =
             let found =
                 Regex.Match(string text, "\ntansu_group_expired_records{group=\"g\",topic=\"t\"} (\\d+)")
 
-            Expect.equal (if found.Success then int found.Groups[1].Value else 0) expected what
+            return if found.Success then int found.Groups[1].Value else 0
+        }
+
+    member this.After(count: int, expected: int, what: string) =
+        task {
+            let! found = this.CountAfter count
+            Expect.equal found expected what
         }
 
 let private sceneTest name (retentionMs: int) (body: Scene -> Threading.Tasks.Task<unit>) =
@@ -171,6 +177,69 @@ let private beforeMarker (scene: Scene) =
         do! scene.After(100, 5, "stuck")
     }
 
+/// Runs steps of 5 s, in each of which 50 records arrive. Every `interval` steps, all but the newest 200 are deleted.
+/// `next` returns a commit for the step, the last commit, and the partition's start and end. Returns the highest count.
+let private race (steps: int) (interval: int) (next: int -> int64 -> int64 -> int64 -> int64) (scene: Scene) =
+    task {
+        do! scene.Join()
+        let mutable committed = 0L
+        let mutable start = 0L
+        let mutable highest = 0
+
+        for step in 1..steps do
+            let last = 50L * int64 step
+            do! scene.Write 50
+
+            if step % interval = 0 && last > 200L then
+                start <- last - 200L
+                do! scene.DeleteBefore start
+
+            committed <- next step committed start last
+            do! scene.Commit committed
+            let! count = scene.CountAfter 5
+            highest <- max highest count
+
+        return highest
+    }
+
+let private toEarliest _ committed start _ = max (committed + 10L) start
+
+let private toLatest _ committed start last =
+    if committed < start then last else committed + 10L
+
+let private overtaken (interval: int) next (scene: Scene) =
+    task {
+        let! highest = race 40 interval next scene
+        Expect.isGreaterThan highest 0 "reported"
+        Expect.isLessThanOrEqual highest 1600 "no more than were skipped"
+        do! scene.Commit 2000L
+        do! scene.After(100, 0, "caught up")
+    }
+
+let private blameless (interval: int) next (scene: Scene) =
+    task {
+        let! highest = race 16 interval next scene
+        Expect.equal highest 0 "reported"
+    }
+
+let private resetToLatest (scene: Scene) =
+    task {
+        let! _ = race 16 1 (fun _ committed _ _ -> committed + 10L) scene
+        do! scene.Leave()
+        do! scene.Join()
+        do! scene.Commit 800L
+        do! scene.After(5, 0, "a new run")
+    }
+
+let private committingEachMinute step committed _ last =
+    if step % 12 = 2 then last else committed
+
+let private recovering step committed start last =
+    if step < 10 then
+        toEarliest step committed start last
+    else
+        last
+
 let tests =
     let short, long = 600_000, 604_800_000
 
@@ -182,4 +251,12 @@ let tests =
         sceneTest "are counted if a short retention deletes them all at once" short (emptied 45)
         sceneTest "are not reported if an operator empties the topic" long (emptied 0)
         sceneTest "are not reported if an operator empties the topic of a stopped group" long emptiedWhileStopped
+        sceneTest "are counted if retention keeps a slow consumer at the log start" 20_000 (overtaken 1 toEarliest)
+        sceneTest "are counted if rare deletions make a slow consumer jump" 20_000 (overtaken 20 toEarliest)
+        sceneTest "are counted if a slow consumer jumps to the end" 20_000 (overtaken 1 toLatest)
+        sceneTest "are not reported if an operator deletes a slow consumer's backlog" long (blameless 1 toEarliest)
+        sceneTest "are not blamed on a new consumer that catches up" 20_000 (blameless 1 recovering)
+        sceneTest "are not blamed on late commits of a fast consumer" 20_000 (blameless 1 committingEachMinute)
+        sceneTest "are not blamed on a consumer with a buffer" 20_000 (blameless 1 (fun _ last _ _ -> last + 10L))
+        sceneTest "are not blamed on a reset" 20_000 resetToLatest
     ]
