@@ -11,6 +11,7 @@ internal struct TopicCounter(BrokerUsage usage, RequestContext context, bool isP
     private long _records;
     private long _bytes;
     private long _errors;
+    private bool _isAllowed;
 
     /// <summary>Adds a partition. The topic is null if it does not exist: clients must not invent series.</summary>
     public void Add(string? topic, long records, long bytes, ErrorCode error)
@@ -21,14 +22,22 @@ internal struct TopicCounter(BrokerUsage usage, RequestContext context, bool isP
             _topic = topic;
         }
 
+        _isAllowed |= error == ErrorCode.None;
         _records += records;
         _bytes += bytes;
         _errors += context.CountsErrors && error != ErrorCode.None ? 1 : 0;
     }
 
-    /// <summary>Counts the partitions so far. A fetch that brings nothing of a topic does not count for it.</summary>
+    /// <summary>Counts the partitions so far. A fetch that brings nothing of a topic adds to no tally.</summary>
     public void Flush()
     {
+        // Only the console counts no errors. An operator looks at a topic there before deleting it.
+        if (_topic is not null && !isProduce && _isAllowed && context.CountsErrors)
+        {
+            usage.Fetches.Note(_topic);
+        }
+
+        _isAllowed = false;
         if (_topic is not null && _bytes + _errors > 0)
         {
             var (tally, records) = (usage.Topics.Of(_topic), isProduce ? Counted.RecordsIn : Counted.RecordsOut);

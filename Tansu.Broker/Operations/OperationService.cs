@@ -72,7 +72,7 @@ internal sealed class OperationService(
             Survey survey => new(await SurveyAsync(SurveyWork.QuestionOf(survey))),
             CloseConnection close => await CloseAsync(call, Enter(Operation.Alter, "closing a connection"), close),
             ReadLagTimes read => new(await LagWork.ReadAsync(topics, lags, context, read)),
-            ReadTopicPage read => new(await new TopicListWork(access, topics, context).ReadAsync(read)),
+            ReadTopicPage read => new(await new TopicListWork(access, topics, surveyor, context).ReadAsync(read)),
             ReadGroupPage read => new(await new CoordinatorListWork(groups, context).ReadAsync(read)),
             ReadTransactionPage read => new(await new CoordinatorListWork(groups, context).ReadAsync(read)),
             ResetAndRejoin { Executes: false } => new(new RejoinReport(0)),

@@ -10,13 +10,14 @@ using Tansu.Engine.Lag;
 namespace Tansu.Broker.Operations;
 
 /// <summary>Reads a page of the topics, with their sizes and their last use.</summary>
-internal sealed class TopicListWork(ClusterAccess access, TopicAccess topics, RequestContext context)
-    : ListWork(topics, context)
+internal sealed class TopicListWork(
+    ClusterAccess access, TopicAccess topics, ISurveyor? surveyor, RequestContext context) : ListWork(topics, context)
 {
     /// <summary>If the store does not respond in this time, the last known topics and sizes will do.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1.5);
 
     private readonly Dictionary<Guid, LastUse> _uses = [];
+    private SurveyReport _fetches = new();
 
     /// <inheritdoc cref="ReadTopicPage"/>
     public async Task<ListPage<TopicRow>> ReadAsync(ReadTopicPage read)
@@ -39,7 +40,13 @@ internal sealed class TopicListWork(ClusterAccess access, TopicAccess topics, Re
         if (read.WithUse)
         {
             Topic[] ordinary = [.. page.Values.Where(static topic => !InternalTopics.IsInternal(topic.Name))];
-            Array.ForEach(ordinary, topic => _uses[topic.Id.Value] = Uses.by(topic.CreatedAtMs));
+            Array.ForEach(
+                ordinary, topic => _uses[topic.Id.Value] = Uses.ofTopic(topic.CreatedAtMs, LakeRules.hasTable(topic)));
+            if (surveyor is not null)
+            {
+                _fetches = await surveyor.AskAsync(new SurveyQuestion.Fetches(), static _ => false, Context.ClientGone);
+            }
+
             await AddReadersAsync(ordinary);
             await AddAppendsAsync(ordinary);
         }
@@ -55,7 +62,22 @@ internal sealed class TopicListWork(ClusterAccess access, TopicAccess topics, Re
             topic.PartitionCount,
             leaders.ReplicasOf(topic, 0).Length,
             showsSizes && Cluster.Catalog.TopicsById.ContainsKey(topic.Id) ? BytesOf(topic) : null,
-            _uses.TryGetValue(topic.Id.Value, out var use) ? ReportOf(use) : null));
+            _uses.TryGetValue(topic.Id.Value, out var use) ? ReportOf(topic, use) : null));
+    }
+
+    private UseReport ReportOf(Topic topic, LastUse use)
+    {
+        var report = ReportOf(use);
+        if (_fetches.Missing.Length > 0)
+        {
+            report.FetchAgeMs = 0;
+        }
+        else if (_fetches.FetchAgesMs.TryGetValue(topic.Name, out var ageMs) && ageMs < report.AgeMs)
+        {
+            report.FetchAgeMs = ageMs;
+        }
+
+        return report;
     }
 
     private static long NamedAtMs(string name) =>
@@ -73,15 +95,21 @@ internal sealed class TopicListWork(ClusterAccess access, TopicAccess topics, Re
     }
 
     /// <summary>Adds all groups, even those that ACLs hide from the client, who learns only a time.</summary>
-    private Task AddReadersAsync(Topic[] listed)
+    private async Task AddReadersAsync(Topic[] listed)
     {
         var ids = listed.ToDictionary(static topic => topic.Name, static topic => topic.Id.Value);
         var owned = listed
             .SelectMany(static topic => Uses.streamsOwnersOf(topic.Name), static (topic, owner) => (topic, owner))
             .ToLookup(static one => one.owner, static one => one.topic.Id.Value);
-        return ScanGroupsAsync((groupId, group) =>
+        var deadLetterTopics = Uses.deadLetterTopics(Cluster.Catalog.GroupConfigs);
+        await ScanGroupsAsync((groupId, group) =>
         {
             var ofGroup = Uses.ofGroup(group);
+            if (deadLetterTopics.Remove(groupId, out var name))
+            {
+                Add(ids.GetValueOrDefault(name), ofGroup);
+            }
+
             foreach (var (topicId, use) in Uses.ofOffsets(group))
             {
                 Add(topicId, use);
@@ -92,6 +120,12 @@ internal sealed class TopicListWork(ClusterAccess access, TopicAccess topics, Re
                 Add(topicId, ofGroup);
             }
         });
+
+        // The remaining groups are configured, and may start at any time.
+        foreach (var name in deadLetterTopics.Values)
+        {
+            Add(ids.GetValueOrDefault(name), Uses.undated);
+        }
     }
 
     private async Task AddAppendsAsync(Topic[] listed)

@@ -3,7 +3,7 @@ using Tansu.Client.Operations;
 
 namespace Tansu.Broker.Usage;
 
-/// <summary>Counts this broker's requests by client, user and topic, in at most 3 MB. Safe for any thread.</summary>
+/// <summary>Counts this broker's requests by client, user and topic, in about 4 MB. Safe for any thread.</summary>
 internal sealed class BrokerUsage(TimeProvider clock)
 {
     /// <summary>Longer client ids and users are cut.</summary>
@@ -18,6 +18,8 @@ internal sealed class BrokerUsage(TimeProvider clock)
     public TallyTable Users { get; } = new(200, clock);
 
     public TallyTable Topics { get; } = new(1000, clock);
+
+    public FetchTimes Fetches { get; } = new(clock);
 
     public Creators NewProducers { get; } = new("producers", clock);
 
@@ -56,6 +58,7 @@ internal sealed class BrokerUsage(TimeProvider clock)
         Clients.Roll();
         Users.Roll();
         Topics.Roll();
+        Fetches.Roll();
         Volatile.Write(ref _olderAt, _newerAt);
         _newerAt = clock.GetTimestamp();
         _interval++;

@@ -54,9 +54,13 @@ internal sealed record TopicRow(
 /// <summary>A group. Its lag counts the topics that the client may describe, and is null without offsets.</summary>
 internal sealed record GroupRow(string Group, string Type, string State, string ProtocolType, long? Lag, UseReport Use);
 
-/// <summary>The last use of a topic or a group, from stored facts.</summary>
+/// <summary>The last use of a topic or a group.</summary>
 /// <param name="ByMs">The time by which the last recorded use had happened; 0 for none.</param>
 /// <param name="AgeMs">The time since then by the broker's clock, so that the client's clock does not matter.</param>
 /// <param name="IsActive">Whether a member or an open transaction uses it now.</param>
 /// <param name="HasUndated">Whether there was also a use whose time is not stored, and which may be later.</param>
-internal sealed record UseReport(long ByMs, long AgeMs, bool IsActive, bool HasUndated);
+internal sealed record UseReport(long ByMs, long AgeMs, bool IsActive, bool HasUndated)
+{
+    /// <summary>The time since a later fetch that a broker remembers; 0 if a broker did not respond.</summary>
+    public long? FetchAgeMs { get; set; }
+}

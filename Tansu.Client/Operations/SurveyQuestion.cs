@@ -11,6 +11,7 @@ internal abstract record SurveyQuestion
         "connections" => new Connections(survey.Words, survey.Count),
         "warnings" => new Warnings(),
         "cost" => new Cost(),
+        "fetches" => new Fetches(),
         "support" => new Support(),
         "close" when survey.Words is [var id] => new Close(id),
         _ => null,
@@ -24,6 +25,7 @@ internal abstract record SurveyQuestion
         Connections list => new("connections", list.Words, list.Count),
         Warnings => new("warnings", []),
         Cost => new("cost", []),
+        Fetches => new("fetches", []),
         Support => new("support", []),
         Close close => new("close", [close.Id], 1),
         _ => throw new InvalidOperationException("the query cannot be serialized"),
@@ -48,6 +50,9 @@ internal abstract record SurveyQuestion
 
     /// <summary>Estimates the monthly cost.</summary>
     public sealed record Cost : SurveyQuestion;
+
+    /// <summary>Finds each topic's last fetch. Only brokers send this, and those of 0.9.0 fail it.</summary>
+    public sealed record Fetches : SurveyQuestion;
 
     /// <summary>Collects a support bundle.</summary>
     public sealed record Support : SurveyQuestion;

@@ -27,6 +27,9 @@ internal sealed record SurveyReport
 
     public UsageReport[] Usage { get; set; } = [];
 
+    /// <summary>The time since the last fetch of each topic.</summary>
+    public Dictionary<string, long> FetchAgesMs { get; set; } = [];
+
     public ConnectionReport[] Connections { get; set; } = [];
 
     /// <summary>The number of connections that fit the survey's words, listed or not.</summary>

@@ -29,7 +29,9 @@ module Uses =
     let never: LastUse = { ByMs = 0L; IsActive = false; HasUndated = false }
 
     let private active = { never with LastUse.IsActive = true }
-    let private undated = { never with LastUse.HasUndated = true }
+
+    /// A use that has left no time.
+    let undated = { never with LastUse.HasUndated = true }
 
     /// A use by a time, which is unknown unless it is positive.
     let by (timeMs: int64) =
@@ -44,6 +46,21 @@ module Uses =
         IsActive = one.IsActive || other.IsActive
         HasUndated = one.HasUndated || other.HasUndated
     }
+
+    /// A topic's creation is a use. Queries of its table are not seen, and would fail after the topic's deletion.
+    let ofTopic (createdAtMs: int64) (hasTable: bool) =
+        later (by createdAtMs) (if hasTable then undated else never)
+
+    /// The dead-letter topics by group. A queue without failures writes nothing there, but drops its dead letters if
+    /// the topic is missing. So the topic is used for as long as the group is.
+    let deadLetterTopics (groupConfigs: Map<string, Map<string, string>>) =
+        let topics = Collections.Generic.Dictionary<string, string>()
+
+        for KeyValue(groupId, configs) in groupConfigs do
+            configs.TryFind "errors.deadletterqueue.topic.name"
+            |> Option.iter (fun topic -> topics[groupId] <- topic)
+
+        topics
 
     /// Finds the last append. No object is older than its records, so merging can only make the time later.
     /// `namedAtMs` returns the time in an object's name, or 0.

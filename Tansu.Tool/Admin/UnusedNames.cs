@@ -26,9 +26,10 @@ internal sealed class UnusedNames(KafkaClient client, CommandOutput output, long
         var ids = topics.Select(static topic => topic.Id).ToHashSet();
         await SelectAsync(
             new ReadTopicPage(WithUse: true), row => (row.Name, ids.Contains(row.Id) ? row.Use : null), token);
-        output.Notice("reads are visible only through groups. Readers without a group are not seen, nor are groups "
-            + "that were deleted or whose offsets have expired, by default after 7 days");
-        NoteUndetermined("topic", "the time of a write is not stored once its records are deleted");
+        output.Notice("fetches are not stored. Readers without a group are not seen if they last ran before a broker's "
+            + "restart, nor are groups that were deleted or whose offsets have expired, by default after 7 days");
+        NoteUndetermined("topic", "the last use is unknown (records deleted, a reader without a group, a table, a "
+            + "dead-letter topic, or a broker that did not respond)");
         return Array.FindAll(topics, topic => _unused.ContainsKey(topic.Name));
     }
 
@@ -84,7 +85,7 @@ internal sealed class UnusedNames(KafkaClient client, CommandOutput output, long
             return false;
         }
 
-        if (use.HasUndated)
+        if (use.HasUndated || use.FetchAgeMs < idleMs)
         {
             _undetermined.Add(row.Name);
             return false;

@@ -49,6 +49,9 @@ internal static class SurveySums
                 .Where(row => row.Kind != "topic" || row.Name == TallyTable.Others || showsTopic(row.Name)),
             top.Order,
             top.Count),
+        FetchAgesMs = all.SelectMany(static one => one.FetchAgesMs)
+            .GroupBy(static one => one.Key, static one => one.Value)
+            .ToDictionary(static ages => ages.Key, static ages => ages.Min()),
         Connections = Latest(
             all.SelectMany(static one => one.Connections),
             question is SurveyQuestion.Connections list ? list.Count : MostConnections),

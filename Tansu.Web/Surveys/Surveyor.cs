@@ -48,7 +48,7 @@ internal sealed class Surveyor(
         SurveyQuestion question, Func<string, bool> showsTopic, CancellationToken token)
     {
         using var turn = question is SurveyQuestion.Top or SurveyQuestion.Connections or SurveyQuestion.Support
-            or SurveyQuestion.Warnings
+            or SurveyQuestion.Warnings or SurveyQuestion.Fetches
             ? await HeldMemory.TakeAsync(_turn, 1, token)
             : null;
         var ofCluster = question is SurveyQuestion.Cost ? await storage.ReportAsync() : new();

@@ -160,7 +160,7 @@ internal sealed class ListCalls(HttpRequest request, JsonAnswer answer, LocalCon
             Json.WriteString("use", use switch
             {
                 null or { IsActive: true } => "active",
-                { HasUndated: true } => "undetermined",
+                { HasUndated: true } or { FetchAgeMs: not null } => "undetermined",
                 _ => "idle",
             });
         }

@@ -18,9 +18,9 @@ const NAMES_AT_ONCE = 1000;
 const TOPICS = {
     noun: 'topic',
     page: 'records',
-    remark: 'Writes, commits and subscribed group members count as use. Readers without a group are not seen, nor are '
-        + 'groups that were deleted or whose offsets have expired. The time of a write is unknown once its records '
-        + 'are deleted.',
+    remark: 'Writes, commits and subscribed group members count as use. The last use is unknown if a topic has a '
+        + 'table, its records are deleted, or a client has fetched it. Readers without a group are not seen if they '
+        + 'last ran before a restart, nor are groups that were deleted or whose offsets have expired.',
     loss: 'This deletes all their records.',
     undoPage: 'Deleted topics',
     rowOf: topic => topic,

@@ -6,8 +6,10 @@ open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
+open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine.DeskSite
 open Tansu.PropertyTests.CommandLine.Running
+open Tansu.PropertyTests.EndToEnd
 open Tansu.PropertyTests.Handlers
 
 let private hours (count: int) = TimeSpan.FromHours(float count)
@@ -154,6 +156,53 @@ let private undatedGroup (site: Site) =
     Expect.equal (column "groups" "group" listed, undetermined listed) ([], [ "prepared" ]) "the group"
     Expect.isEmpty (topics site "1h") "its topic"
 
+let private deadLetters (site: Site) =
+    site.Must "topic create dlq.future dlq.running dlq.stopped jobs"
+
+    for group in [ "future"; "running"; "stopped" ] do
+        site.Must $"config set --group {group} errors.deadletterqueue.topic.name=dlq.{group}"
+
+    share site "stopped" "jobs" 0
+    share site "stopped" "jobs" -1
+    site.Pass(hours 3)
+    share site "running" "jobs" 0
+    let listed = site.Json "topic list --unused 2h"
+    Expect.equal (column "topics" "name" listed, undetermined listed) ([ "dlq.stopped" ], [ "dlq.future" ]) "topics"
+
+let private unseenReaders () =
+    Machine.need "kcat"
+    use scratch = new RealBroker.Scratch()
+
+    let flags = [
+        "--listener-url"
+        "tcp://127.0.0.1:0"
+        "--lake-url"
+        $"file://{scratch.Path}/lake"
+    ]
+
+    use broker = RealBroker.RealBroker.Start(scratch.Path, flags)
+
+    let run (line: string) =
+        wait (run broker.Bootstrap (List.ofArray (line.Split ' ')))
+
+    let listed () =
+        let found = json (run "topic list --unused 4s --json").Output
+        column "topics" "name" found, undetermined found
+
+    for line in [ "table -c tansu.lake=iceberg"; "assigned quiet" ] do
+        Expect.equal (run $"topic create {line}").ExitCode 0 line
+
+    let idle () =
+        listed () = ([ "assigned"; "quiet" ], [ "table" ])
+
+    broker.Until("the topics are unused", idle)
+
+    Machine.expectSuccess [ "kcat"; "-b"; broker.Bootstrap; "-C"; "-t"; "assigned"; "-e" ]
+    |> ignore
+
+    Expect.equal (listed ()) ([ "quiet" ], [ "assigned"; "table" ]) "after a fetch without records"
+    broker.Until("the fetch is long ago", idle)
+
 let private patterns (site: Site) =
     site.Must "topic create t"
     commit site "a-1 a-2 a-* b-1 b-2 c" "t"
@@ -202,6 +251,8 @@ let tests =
         siteTest "many log entries are dated with a few reads" manyEntries
         siteTest "members and commits count, also of archived and hidden groups" readers
         siteTest "a group without a stored time is not called unused" undatedGroup
+        siteTest "a dead-letter topic is used for as long as its group" deadLetters
+        testCase "a topic with a table or a reader without a group is undetermined" unseenReaders
         siteTest "groups are deleted by pattern, but an existing name means only that group" patterns
         testCase "Kafka and older brokers get an explanation" otherBroker
     ]
