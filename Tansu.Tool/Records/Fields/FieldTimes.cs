@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Text;
 using Tansu.CommandLine;
 using Tansu.Schemas.Values;
@@ -10,6 +11,8 @@ internal static class FieldTimes
     private const int MaxLength = 80;
     private const int DateLength = 10;
     private const long NanosPerMs = 1_000_000;
+
+    private static readonly SearchValues<byte> InFraction = SearchValues.Create("0123456789.Z"u8);
 
     private static ReadOnlySpan<byte> Shape => "0000-00-00T00:00:00"u8;
 
@@ -56,6 +59,6 @@ internal static class FieldTimes
             }
         }
 
-        return text.Length <= Shape.Length || !text[Shape.Length..].ContainsAnyExcept("0123456789.Z"u8);
+        return text.Length <= Shape.Length || !text[Shape.Length..].ContainsAnyExcept(InFraction);
     }
 }

@@ -156,7 +156,7 @@ let private times () =
     ]
 
 let private judged () =
-    // That client brings Debian's Python.
+    // Debian's Python comes with this client.
     Machine.need "old-librdkafka"
     let script = "property-tests/Tool/Commands/Daily/conditions.py"
 
