@@ -29,6 +29,7 @@ internal sealed class FieldTest
     private readonly bool _isNumber;
     private readonly double _rounded;
     private readonly Int128? _time;
+    private readonly bool _isLocalTime;
     private readonly bool _isLikeTime;
     private readonly bool _isLikePattern;
     private readonly List<byte[]> _examples = [];
@@ -36,6 +37,7 @@ internal sealed class FieldTest
     private bool _hasHeld;
     private bool _hasExcluded;
     private bool _hasMetTime;
+    private bool _hasMetOffset;
 
     public FieldTest(FieldCondition condition, long nowMs)
     {
@@ -58,6 +60,7 @@ internal sealed class FieldTest
             WithFixedTime = Field.Text + comparison + HistoryText.Moment(timeMs);
         }
 
+        _isLocalTime = FieldTimes.IsLocal(_operand);
         _isLikeTime = FieldTimes.IsBeginning(_operand) || FieldTimes.Of(_operand) is not null;
         _isLikePattern = _time is null && IsLikePattern(condition.Operand);
     }
@@ -88,6 +91,7 @@ internal sealed class FieldTest
             ? $"the condition {Text} compares {Kind} with {Examples}"
         : !_hasHeld ? $"the condition {Text} matches none of the scanned records, which have {Examples}"
         : MayExcludeNone ? $"the condition {Text} excludes none of the scanned records, which have {Examples}"
+        : _hasMetOffset ? $"the condition {Text} has no zone, so it compares with the local time of {Examples}"
         : null;
 
     private string Kind => _isNumber ? "a number" : _time is null ? "text" : "a time";
@@ -97,6 +101,7 @@ internal sealed class FieldTest
     private string Advice =>
         _isLikePattern ? ". Lists and wildcards are not supported, so use one exact value in each condition"
         : MistakesTime ? ". Write a time as 2026-01-31T12:00:00Z, -10m for ten minutes ago, or @milliseconds"
+        : _hasMetOffset ? ". Add Z or an offset to compare instants"
         : "";
 
     /// <summary>Whether a record meets the condition. A record without the field never does.</summary>
@@ -134,7 +139,8 @@ internal sealed class FieldTest
         var isNull = isJson && value.SequenceEqual("null"u8);
         var isTimestamp = Field.Part == RecordPart.Timestamp && !isJson;
         Remember(value, text);
-        if (_time is { } wanted && (IsOrder || !_isQuoted || isTimestamp) && FieldTimes.Of(text) is { } time)
+        if (_time is { } wanted && (IsOrder || !_isQuoted || isTimestamp)
+            && FieldTimes.Of(text, ignoresZone: _isLocalTime) is { } time)
         {
             return AcceptsOrder(time.CompareTo(wanted));
         }
@@ -177,6 +183,7 @@ internal sealed class FieldTest
         }
 
         _hasMetTime |= FieldTimes.Of(text) is not null;
+        _hasMetOffset |= _isLocalTime && FieldTimes.Of(text) != FieldTimes.Of(text, ignoresZone: true);
         _examples.Add(example.ToArray());
     }
 

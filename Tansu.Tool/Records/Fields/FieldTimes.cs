@@ -21,7 +21,9 @@ internal static class FieldTimes
         Of(Encoding.UTF8.GetBytes(operand)) ?? ((Int128?)FieldSyntax.TimeOf(nowMs, operand) * NanosPerMs);
 
     /// <summary>Reads an ISO date or time, which is also the text of a schema's time; null for other text.</summary>
-    public static Int128? Of(ReadOnlySpan<byte> value)
+    /// <param name="value">The text.</param>
+    /// <param name="ignoresZone">Whether to read the local time, as if it were UTC.</param>
+    public static Int128? Of(ReadOnlySpan<byte> value, bool ignoresZone = false)
     {
         if (value is not ([_, _, _, _, (byte)'-', _, _, (byte)'-', _, _, ..] and { Length: <= MaxLength }))
         {
@@ -45,8 +47,14 @@ internal static class FieldTimes
             text = text[..^1];
         }
 
-        return Written.Timestamp(text, hasZone: true) ?? Written.Timestamp(text, hasZone: false);
+        return Written.Timestamp(text, hasZone: true) is not { } instant ? Written.Timestamp(text, hasZone: false)
+            : ignoresZone ? Written.Timestamp(text[..text.LastIndexOfAny("Zz+-")], hasZone: false)
+            : instant;
     }
+
+    /// <summary>Whether an operand is a date or a time without a zone.</summary>
+    public static bool IsLocal(ReadOnlySpan<byte> operand) =>
+        Of(operand) is not null && operand[DateLength..].IndexOfAny("Zz+-U"u8) < 0;
 
     /// <summary>Whether a text begins as a time does, such as 2026-01, and so sorts rightly among times.</summary>
     public static bool IsBeginning(ReadOnlySpan<byte> text)

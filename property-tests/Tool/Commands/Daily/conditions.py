@@ -25,16 +25,18 @@ def instant(micros: tuple[int, ...] = (0, 0, 1, 250_000, 250_001)) -> datetime:
     return datetime(2026, 1, 1, tzinfo=timezone.utc) + step
 
 
-def time_text(time: datetime) -> str:
+def time_text(time: datetime) -> tuple[datetime, str]:
+    """Returns one way to write a time, and the time in the zone of that text. It is naive if the text has none."""
     zoned = time.astimezone(dice.choice(ZONES))
     plain = time.replace(tzinfo=None)
-    texts = [zoned.isoformat(), zoned.isoformat(" ", "microseconds"), zoned.strftime("%Y-%m-%dT%H:%M:%S.%f000%z")]
-    texts += [plain.isoformat() + "Z", plain.isoformat(), plain.isoformat(" ") + " UTC"]
+    forms = [(zoned, zoned.isoformat()), (zoned, zoned.isoformat(" ", "microseconds"))]
+    forms += [(zoned, zoned.strftime("%Y-%m-%dT%H:%M:%S.%f000%z"))]
+    forms += [(time, plain.isoformat() + "Z"), (plain, plain.isoformat()), (time, plain.isoformat(" ") + " UTC")]
     if plain.second == plain.microsecond == 0:
-        texts += [zoned.isoformat("T", "minutes"), plain.isoformat(" ", "minutes")]
+        forms += [(zoned, zoned.isoformat("T", "minutes")), (plain, plain.isoformat(" ", "minutes"))]
     if plain.time() == datetime.min.time():
-        texts += [plain.date().isoformat()]
-    return dice.choice(texts)
+        forms += [(plain, plain.date().isoformat())]
+    return dice.choice(forms)
 
 
 def number() -> Decimal:
@@ -48,8 +50,8 @@ def word() -> str:
 def field(name: str) -> tuple[Any, str]:
     """Returns a value and its JSON."""
     if name == "at":
-        time = instant()
-        return time, json.dumps(time_text(time))
+        time, text = time_text(instant())
+        return time.replace(tzinfo=time.tzinfo or timezone.utc), json.dumps(text)
     if name == "n":
         amount = number()
         return amount, dice.choice([str(amount), f'"{amount}"'])
@@ -79,10 +81,13 @@ def condition() -> tuple[str, str, Any, str]:
         return name, sign, text, json.dumps(text)
     time = instant()
     is_unix = time.microsecond % 1000 == 0 and dice.random() < 0.2
-    return name, sign, time, f"@{(time - EPOCH) // MS}" if is_unix else time_text(time)
+    time, text = (time, f"@{(time - EPOCH) // MS}") if is_unix else time_text(time)
+    return name, sign, time, text
 
 
 def holds(values: list[Any], sign: str, operand: Any) -> bool:
+    if isinstance(operand, datetime) and operand.tzinfo is None:
+        values = [value.replace(tzinfo=None) for value in values]
     if sign == "!=":
         return bool(values) and operand not in values
     return any(SIGNS[sign](value, operand) for value in values)
