@@ -44,6 +44,9 @@ internal sealed class TransactionAccess(BrokerAccess common) : CoordinatorAccess
     public ValueTask<(Dictionary<string, Transaction> Found, ErrorCode Error)> ReadTransactionsAsync(string[] ids) =>
         ReadAsync(ids, (_, id) => Cluster.Transactions.FindAsync(id));
 
+    /// <inheritdoc cref="Engine.Groups.InternalTopics.PartitionsOf"/>
+    public int[] OffsetsPartitionsOf(Transaction transaction) => Cluster.InternalTopics.PartitionsOf(transaction);
+
     /// <summary>Begins a request that acts on a producer's transaction only while its client waits.</summary>
     public TransactionRequest Begin(
         RequestContext context, TransactionCoordinator coordinator, TransactionalProducer producer) => new(

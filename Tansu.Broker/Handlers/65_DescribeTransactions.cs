@@ -3,6 +3,7 @@ using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Domain;
+using Tansu.Engine.Groups;
 
 namespace Tansu.Broker.Handlers;
 
@@ -84,6 +85,15 @@ internal sealed class DescribeTransactionsHandler(TransactionAccess transactionA
                     Partitions = [.. partitions.Select(static partition => partition.Partition).Order()],
                 });
             }
+        }
+
+        if (!transaction.Groups.IsEmpty && topicAccess.MayDescribe(context, InternalTopics.ConsumerOffsetsName))
+        {
+            topics.Add(new DescribeTransactionsResponse.TopicData
+            {
+                Topic = InternalTopics.ConsumerOffsetsName,
+                Partitions = transactionAccess.OffsetsPartitionsOf(transaction),
+            });
         }
 
         return [.. topics];

@@ -25,10 +25,13 @@ public sealed class InternalTopics
     private static readonly TopicId ConsumerOffsetsId = TopicId.NewTopicId(new Guid("5f5f636f-6e73-756d-6572-5f6f66667365"));
     private static readonly TopicId TransactionStateId = TopicId.NewTopicId(new Guid("5f5f7472-616e-7361-6374-696f6e5f7374"));
 
+    private readonly int _shardCount;
+
     /// <summary>Makes the internal topics of a cluster.</summary>
     /// <param name="shardCount">Number of shards of the cluster.</param>
     public InternalTopics(int shardCount)
     {
+        _shardCount = shardCount;
         ConsumerOffsets = Make(ConsumerOffsetsId, ConsumerOffsetsName, shardCount);
         TransactionState = Make(TransactionStateId, TransactionStateName, shardCount);
     }
@@ -54,6 +57,10 @@ public sealed class InternalTopics
         var onShard = (PartitionCount(shardCount) - shard + shardCount - 1) / shardCount;
         return shard + (shardCount * (HashOf(groupId) % onShard));
     }
+
+    /// <summary>The partitions of <c>__consumer_offsets</c> with the groups of a transaction, ascending.</summary>
+    public int[] PartitionsOf(Transaction transaction) =>
+        [.. transaction.Groups.Select(group => PartitionOf(group.Key, group.Value, _shardCount)).Distinct().Order()];
 
     /// <summary>Finds an internal topic by its id or its name; null if there is none.</summary>
     public Topic? Find(bool byId, Guid topicId, string? name)

@@ -257,8 +257,12 @@ let private groupLines (broker: IBroker) (group: string) =
     }
 
 let private transactionLine writtenUntilMs (found: DescribeTransactionsResponse.TransactionStateData) =
+    // Versions before 0.10.0 did not list the partitions of a transaction's groups.
     let partitions = [
-        for topic in found.Topics |> Array.sortBy _.Topic do
+        for topic in
+            found.Topics
+            |> Array.filter (fun one -> one.Topic <> "__consumer_offsets")
+            |> Array.sortBy _.Topic do
             for partition in Array.sort topic.Partitions -> $" {topic.Topic}-{partition}"
     ]
 

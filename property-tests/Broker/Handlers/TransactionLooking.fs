@@ -119,6 +119,33 @@ let tests =
                 Expect.equal empty.ErrorCode ErrorCode.InvalidRequest "empty"
             })
 
+        twoTest
+            "DescribeTransactions lists the partitions of __consumer_offsets with its groups"
+            (fun desks transactor ->
+                task {
+                    let groups = [ "g"; "h"; "i" ]
+
+                    for group in groups do
+                        let! _ = transactor.CommitOffset(desks[0], group, "a", 0, 1L)
+                        ()
+
+                    let! state = describe desks[1] "tx"
+
+                    let expected = [
+                        for group in groups ->
+                            Tansu.Engine.Groups.InternalTopics.PartitionOf(
+                                group,
+                                desks[0].Broker.Cluster.ShardOf(group).Index,
+                                3
+                            )
+                    ]
+
+                    Expect.equal
+                        [ for topic in state.Topics -> topic.Topic, List.ofArray topic.Partitions ]
+                        [ "__consumer_offsets", List.sort (List.distinct expected) ]
+                        "where"
+                })
+
         twoTest "ListTransactions filters by state, producer, duration and pattern" (fun desks transactor ->
             task {
                 let other = Transactor("other", false)
