@@ -17,42 +17,54 @@ let shared (partitions: int[]) =
         partitions
 
 /// Gives each item to one of the owners, evenly. An item stays with its present owner (or -1) as far as the balance
-/// allows. The owners from `first` on get the first free items.
-let private spread (ownerCount: int) (first: int) (present: int[]) =
+/// allows. The odd items go to the owners with the lowest other `loads`, and among equals to those from `first` on.
+let private spread (loads: int[]) (first: int) (present: int[]) =
+    let ownerCount = loads.Length
     let least = present.Length / ownerCount
-    let mutable extras = present.Length % ownerCount
-    let load = Array.zeroCreate<int> ownerCount
-    let owners = Array.create present.Length -1
+    let held = Array.zeroCreate<int> ownerCount
 
-    for item in 0 .. present.Length - 1 do
-        let owner = present[item]
+    for owner in present do
+        if owner >= 0 then
+            held[owner] <- held[owner] + 1
 
-        if owner >= 0 && (load[owner] < least || (load[owner] = least && extras > 0)) then
-            extras <- extras - (if load[owner] = least then 1 else 0)
-            load[owner] <- load[owner] + 1
-            owners[item] <- owner
+    let ownerAt (turn: int) = (first + turn) % ownerCount
 
-    let turn = Array.init ownerCount (fun index -> (first + index) % ownerCount)
+    let ranks =
+        Array.init ownerCount (fun turn ->
+            let owner = ownerAt turn
 
-    let places = [|
-        for owner in turn do
-            yield! Array.create (max 0 (least - load[owner])) owner
+            (int64 loads[owner] <<< 33)
+            + (if held[owner] > least then 0L else 1L <<< 32)
+            + int64 turn)
 
-        yield! turn |> Array.filter (fun owner -> load[owner] <= least)
-    |]
+    System.Array.Sort<int64> ranks
+    let room = Array.create ownerCount least
 
-    let mutable next = 0
+    for place in 0 .. present.Length % ownerCount - 1 do
+        room[ownerAt (int ranks[place])] <- least + 1
+
+    let take (owner: int) =
+        room[owner] <- room[owner] - 1
+        owner
+
+    let owners =
+        present
+        |> Array.map (fun owner -> if owner >= 0 && room[owner] > 0 then take owner else -1)
+
+    let mutable turn = 0
 
     for item in 0 .. present.Length - 1 do
         if owners[item] < 0 then
-            owners[item] <- places[next]
-            next <- next + 1
+            while room[ownerAt turn] = 0 do
+                turn <- turn + 1
+
+            owners[item] <- take (ownerAt turn)
 
     owners
 
-/// The partitions of each subscriber, given those that it has now. `topicNumber` counts the group's topics, so that
-/// the same members do not get the odd partitions of all topics.
-let assign (topicNumber: int) (partitionCount: int) (present: int[][]) : int[][] =
+/// The partitions of each subscriber, given those that it has now. `topicNumber` counts the group's topics, and `loads`
+/// each subscriber's partitions of the earlier ones, so that the same members do not get the odd partitions of all.
+let assign (topicNumber: int) (partitionCount: int) (loads: int[]) (present: int[][]) : int[][] =
     let exists partition = partition < partitionCount
 
     let valid =
@@ -66,7 +78,7 @@ let assign (topicNumber: int) (partitionCount: int) (present: int[][]) : int[][]
     if present.Length > partitionCount then
         valid
         |> Array.map (fun partitions -> if partitions.Length > 0 then partitions[0] else -1)
-        |> spread partitionCount topicNumber
+        |> spread (Array.zeroCreate partitionCount) topicNumber
         |> Array.map (fun partition -> shared [| partition |])
     else
         let owners = Array.create partitionCount -1
@@ -77,7 +89,7 @@ let assign (topicNumber: int) (partitionCount: int) (present: int[][]) : int[][]
 
         let assigned = Array.init present.Length (fun _ -> ResizeArray<int>())
 
-        spread present.Length topicNumber owners
+        spread loads topicNumber owners
         |> Array.iteri (fun partition subscriber -> assigned[subscriber].Add partition)
 
         assigned |> Array.map (fun partitions -> shared (partitions.ToArray()))

@@ -57,6 +57,7 @@ module ShareRules =
         let memberIds, sharers = Map.toArray share.Sharers |> Array.unzip
         let readers = readersOf topics sharers
         let counts = Array.zeroCreate<int> sharers.Length
+        let loads = Array.zeroCreate<int> sharers.Length
         let hasMoved = Array.zeroCreate<bool> sharers.Length
 
         let given =
@@ -65,11 +66,15 @@ module ShareRules =
                 let present =
                     Array.init readers[place].Count (fun at -> let struct (_, held) = readers[place][at] in held)
 
-                let partitions = ShareAssignor.assign place topic.SharedPartitions present
+                let earlier =
+                    Array.init present.Length (fun at -> let struct (index, _) = readers[place][at] in loads[index])
+
+                let partitions = ShareAssignor.assign place topic.SharedPartitions earlier present
 
                 for at in 0 .. partitions.Length - 1 do
                     let struct (index, held) = readers[place][at]
                     counts[index] <- counts[index] + 1
+                    loads[index] <- loads[index] + partitions[at].Length
 
                     hasMoved[index] <-
                         hasMoved[index]

@@ -23,13 +23,14 @@ let private assignor (seed: int) =
             else
                 Array.removeAt (random.Next assigned.Length) assigned
 
-        assigned <- ShareAssignor.assign (random.Next 9) partitions present
+        let loads = Array.zeroCreate present.Length
+        assigned <- ShareAssignor.assign (random.Next 9) partitions loads present
         let readers = assigned |> Array.concat |> Array.countBy id
         Expect.equal (readers |> Array.map fst |> Array.sort) [| 0 .. partitions - 1 |] "complete"
         Expect.all assigned (fun one -> one.Length > 0) "no member is idle"
         Expect.isLessThanOrEqual (spreadOf (Seq.map Array.length assigned)) 1 "members are balanced"
         Expect.isLessThanOrEqual (spreadOf (Seq.map snd readers)) 1 "partitions are balanced"
-        Expect.equal (ShareAssignor.assign 0 partitions assigned) assigned "a balanced assignment stays"
+        Expect.equal (ShareAssignor.assign 0 partitions loads assigned) assigned "a balanced assignment stays"
 
         if joins then
             let gained =

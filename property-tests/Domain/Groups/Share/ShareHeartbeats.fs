@@ -116,19 +116,34 @@ let tests =
         }
 
         test "assign no partition that the topic lacks" {
-            Expect.equal (ShareAssignor.assign 0 2 [| [| 1; 2 |]; [| 3 |] |]) [| [| 1 |]; [| 0 |] |] "one each"
-            Expect.equal (ShareAssignor.assign 0 1 [| [| 0 |]; [| 1 |] |]) [| [| 0 |]; [| 0 |] |] "shared"
+            Expect.equal
+                (ShareAssignor.assign 0 2 [| 0; 0 |] [| [| 1; 2 |]; [| 3 |] |])
+                [| [| 1 |]; [| 0 |] |]
+                "one each"
+
+            Expect.equal (ShareAssignor.assign 0 1 [| 0; 0 |] [| [| 0 |]; [| 1 |] |]) [| [| 0 |]; [| 0 |] |] "shared"
         }
 
         test "begin each topic with the next member, so that the odd partitions are spread" {
             for partitions in 3..5 do
                 for number in 0..5 do
-                    let given = ShareAssignor.assign number partitions (Array.create 3 [||])
+                    let given =
+                        ShareAssignor.assign number partitions [| 0; 0; 0 |] (Array.create 3 [||])
+
                     Expect.contains given[number % 3] 0 $"topic {number} with {partitions} partitions"
         }
 
+        test "give a newcomer its share of the odd partitions of several topics" {
+            let topics = [ for number in 1..4 -> topic $"t{number}" number 3 ]
+
+            match (nothing |> enters "a" topics |> enters "b" topics).Reply with
+            | ShareAnswered(ShareReply.Beaten(_, ValueSome given)) ->
+                Expect.equal (given.Values |> Seq.sumBy Array.length) 6 "half of all"
+            | _ -> failtest "no assignment"
+        }
+
         test "give the readers of one partition the same array, as the estimate of memory assumes" {
-            let given = ShareAssignor.assign 0 1 (Array.create 2 [||])
+            let given = ShareAssignor.assign 0 1 [| 0; 0 |] (Array.create 2 [||])
             Expect.isTrue (obj.ReferenceEquals(given[0], given[1])) "one array"
         }
     ]
