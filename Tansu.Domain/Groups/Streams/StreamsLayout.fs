@@ -138,14 +138,30 @@ module StreamsLayout =
             |> Option.orElseWith (fun () -> repartitionProblem parts)
 
     /// Gives the flexible repartition topics among copartitioned ones the number of the others. Returns a mismatch.
-    let private copartition (counts: Dictionary<string, int>) (isFixed: Dictionary<string, bool>) (names: string[]) =
+    /// If all are flexible, those that exist count with their size, so a join survives added partitions of its inputs.
+    let private copartition
+        (countOf: string -> int)
+        (counts: Dictionary<string, int>)
+        (isFixed: Dictionary<string, bool>)
+        (names: string[])
+        =
         let repartitions, sources = Array.partition isFixed.ContainsKey names
         let fixedOnes = repartitions |> Array.filter (fun name -> isFixed[name])
 
         let leading =
             defaultArg (List.tryFind (Array.isEmpty >> not) [ sources; fixedOnes ]) [||]
 
-        let wanted = widest counts (if leading.Length > 0 then leading else names)
+        let sizeOf name =
+            if countOf name > 0 then
+                countOf name
+            else
+                counts.GetValueOrDefault(name, 0)
+
+        let wanted =
+            if leading.Length > 0 then
+                widest counts leading
+            else
+                names |> Array.fold (fun most name -> max most (sizeOf name)) 0
 
         let differs name =
             counts.GetValueOrDefault(name, 0) <> wanted
@@ -246,7 +262,7 @@ module StreamsLayout =
             match
                 parts
                 |> Array.collect _.Copartitions
-                |> Array.tryPick (copartition counts isFixed)
+                |> Array.tryPick (copartition countOf counts isFixed)
             with
             | Some mismatch -> notReady StreamsStatusCode.IncorrectlyPartitionedTopics mismatch
             | None -> withInternalTopics countOf counts parts

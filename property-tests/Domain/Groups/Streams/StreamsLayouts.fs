@@ -108,6 +108,27 @@ let tests =
                 Expect.equal (ready.Problem, ready.Missing) (None, [||]) "ready"
                 Expect.equal ready.TaskCounts (Map [ "0", 2; "1", 5; "2", width ]) "tasks"
 
+        testCase "a join of repartition topics keeps their size when its inputs get more partitions"
+        <| fun () ->
+            let join =
+                reading "2" []
+                |> rereading [ "r", 0; "s", 0 ]
+                |> logging (internalTopic "log" 0)
+
+            let writers = [
+                reading "0" [ "t" ] |> writing [ "r" ]
+                reading "1" [ "u" ] |> writing [ "s" ]
+            ]
+
+            let grown existing last =
+                layoutOf ([ "t", 6; "u", 4; "log", 3 ] @ existing) (writers @ [ last ])
+
+            Expect.equal (grown [ "r", 3; "s", 3 ] (joining join)).TaskCounts (Map [ "0", 6; "1", 4; "2", 3 ]) "tasks"
+
+            // Kafka reports these too.
+            grown [ "r", 3; "s", 3 ] join |> expectProblem wrong "expected 6, found 3"
+            grown [ "r", 3 ] (joining join) |> expectProblem wrong "expected 4, found 3"
+
         testCase "topics whose numbers of partitions do not fit are named"
         <| fun () ->
             for detail, part in
