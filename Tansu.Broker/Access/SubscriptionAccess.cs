@@ -19,7 +19,10 @@ internal sealed class SubscriptionAccess(BrokerAccess common) : TopicAccess(comm
     private volatile Matches _matches = new(null);
 
     /// <summary>Finds a topic of a group, for whose name the member that subscribed to it needed an ACL.</summary>
-    public SubscribedTopic FindSubscribed(string name) => TopicDirectory.Find(name) is { } topic
+    public Topic? FindOfGroup(string name) => TopicDirectory.Find(name);
+
+    /// <inheritdoc cref="FindOfGroup"/>
+    public SubscribedTopic FindSubscribed(string name) => FindOfGroup(name) is { } topic
         ? _subscribed.GetValue(topic, static found => new SubscribedTopic(found.Name, found.Id, found.PartitionCount))
         : ConsumerState.missing(name);
 

@@ -27,6 +27,9 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
     /// <summary>The interval of offsets from a member with warm-up tasks. Each report of progress is stored.</summary>
     private const int WarmupIntervalMs = 2000;
 
+    /// <summary>The greatest age of the known end of a changelog that needs no read.</summary>
+    private static readonly TimeSpan MaxEndAge = TimeSpan.FromSeconds(1);
+
     public override async ValueTask<StreamsGroupHeartbeatResponse?> HandleAsync(
         RequestContext context,
         StreamsGroupHeartbeatRequest request)
@@ -59,6 +62,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
             return refused;
         }
 
+        await CatchUpChangelogsAsync(request, known);
         try
         {
             var knownEntry = ConsumerState.memberOf(request.MemberId, known).ProgressEntry;
@@ -130,6 +134,38 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
             : null;
     }
 
+    /// <summary>
+    /// Reads the changelogs' ends that a member with warm-up tasks does not know. A failed read is ignored, since an
+    /// older end only lets a task move sooner.
+    /// </summary>
+    private async ValueTask CatchUpChangelogsAsync(StreamsGroupHeartbeatRequest request, Group group)
+    {
+        var known = StreamsState.memberOf(request.MemberId, group);
+        if (known.TargetWarmup.IsEmpty)
+        {
+            return;
+        }
+
+        var ends = request.TaskEndOffsets?.Select(static end => end.Offset) ?? known.EndOffsets.Values;
+        if (ends.Contains(long.MaxValue))
+        {
+            await topicAccess.CatchUpAsync(
+                MaxEndAge,
+                from task in known.TargetWarmup
+                from topic in ChangelogsOf(@group, task)
+                select topicAccess.ShardOf(topic, task.Number));
+        }
+    }
+
+    private IEnumerable<Topic> ChangelogsOf(Group group, StreamsTask task) =>
+        StreamsState.changelogsOf(StreamsState.ofGroup(group), task)
+            .Select(topicAccess.FindOfGroup).OfType<Topic>().Where(topic => topic.Has(task.Number));
+
+    /// <summary>The sum of offsets that a task reaches by restoring. Without records, it stays at offset 0.</summary>
+    private long EndOf(Group group, StreamsTask task) => ChangelogsOf(group, task)
+        .Select(topic => topicAccess.ShardOf(topic, task.Number).Partition(new TopicPartition(topic.Id, task.Number)))
+        .Sum(static partition => partition.HighWatermark > partition.LogStartOffset ? partition.HighWatermark : 0);
+
     private long AcceptableLagOf(string groupId) =>
         long.Parse(topicAccess.TextOf(groupId, "streams.acceptable.recovery.lag"), CultureInfo.InvariantCulture);
 
@@ -153,7 +189,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
             knownEntry,
             SettingOf("session.timeout.ms"),
             SettingOf("assignment.interval.ms"));
-        return new StreamsHeartbeat(
+        var beat = new StreamsHeartbeat(
             common,
             topology is null ? null : FSharpOption<StreamsTopology>.Some(topology),
             StreamsRequests.ToProfile(request, context.Version, group),
@@ -166,6 +202,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
                 SettingOf("num.warmup.replicas"),
                 AcceptableLagOf(request.GroupId),
                 SettingOf("initial.rebalance.delay.ms")));
+        return StreamsRules.withEnds(task => EndOf(group, task), beat, group);
 
         int SettingOf(string name) => topicAccess.SettingOf(request.GroupId, $"streams.{name}");
     }

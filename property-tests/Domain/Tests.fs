@@ -65,6 +65,7 @@ let tests =
         StreamsLayouts.tests
         StreamsMembers.tests
         TaskMoves.tests
+        TaskHistories.tests
         Transactions.tests
         TransactionalCommits.tests
         TransactionLaws.tests

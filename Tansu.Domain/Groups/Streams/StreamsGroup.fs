@@ -71,7 +71,8 @@ type StreamsMember = {
     TargetStandby: Set<StreamsTask>
     /// The warm-up tasks that the assignor has given to the member.
     TargetWarmup: Set<StreamsTask>
-    /// The changelog offsets of standby and warm-up tasks. Until the first assignment, those of all the member's state.
+    /// The changelog offsets of standby and warm-up tasks, and of tasks that wait for a warm-up in the member's
+    /// process. Until the first assignment, those of all the member's state.
     Offsets: Map<StreamsTask, int64>
     /// The ends of the changelogs of standby and warm-up tasks.
     EndOffsets: Map<StreamsTask, int64>

@@ -107,7 +107,7 @@ module StreamsRules =
             |> TaskHandover.add (StreamsEvent.RunChanged run)
         | _ -> GroupChange.unchanged group
 
-    let private updateRun (beat: StreamsHeartbeat) (change: GroupChange) =
+    let private updateRun (beat: StreamsHeartbeat) (standbyCount: int) (change: GroupChange) =
         let before = (StreamsState.ofGroup change.Group).Run
 
         let after: StreamsRun = {
@@ -117,7 +117,7 @@ module StreamsRules =
                         beat.Common.MemberId
                     else
                         before.ShutdownBy
-                StandbyCount = beat.Settings.StandbyCount
+                StandbyCount = standbyCount
         }
 
         GroupChange.addIf (after <> before) (StreamsChanged(StreamsEvent.RunChanged after)) change
@@ -140,11 +140,25 @@ module StreamsRules =
                 EndOffsets = merged false beat.EndOffsets one.EndOffsets
         }
 
-    /// Clients report an unknown offset as the highest number.
-    let private isWarm (acceptableLag: int64) (one: StreamsMember) (warming: StreamsTask) =
-        match one.EndOffsets.TryFind warming, defaultArg (one.Offsets.TryFind warming) 0L with
-        | Some last, offset when max last offset < System.Int64.MaxValue -> max 0L last - max 0L offset <= acceptableLag
-        | _ -> false
+    /// Adds the ends that the broker knows for warm-up tasks whose member does not. A client learns the end of a
+    /// changelog from its records, and so never that of an empty one. An end is added only when the task has reached
+    /// it, because the client would not replace a stale one.
+    let withEnds (endOf: System.Func<StreamsTask, int64>) (beat: StreamsHeartbeat) (group: Group) : StreamsHeartbeat =
+        let one = withOffsets beat (StreamsState.memberOf beat.Common.MemberId group)
+
+        let add (ends: Map<StreamsTask, int64>) (warming: StreamsTask) =
+            let known = ends.Add(warming, endOf.Invoke warming)
+
+            if TaskTargets.isWarm beat.Settings.AcceptableLag { one with EndOffsets = known } warming then
+                known
+            else
+                ends
+
+        let endless =
+            one.TargetWarmup
+            |> Set.filter (fun warming -> one.EndOffsets.TryFind warming = Some System.Int64.MaxValue)
+
+        { beat with EndOffsets = Set.fold add beat.EndOffsets endless }
 
     /// Stores the changes of the member, the topics and the settings, and raises the group epoch once for them.
     let private update (context: GroupContext) (beat: StreamsHeartbeat) (change: GroupChange) =
@@ -155,7 +169,7 @@ module StreamsRules =
 
         let warm =
             reported.TargetWarmup
-            |> Set.filter (isWarm beat.Settings.AcceptableLag reported)
+            |> Set.filter (TaskTargets.isWarm beat.Settings.AcceptableLag reported)
 
         let after =
             if warm.IsEmpty then
@@ -166,7 +180,7 @@ module StreamsRules =
         let updated =
             ConsumerRules.update context common change
             |> TaskHandover.store common.MemberId after
-            |> updateRun beat
+            |> updateRun beat beat.Settings.StandbyCount
 
         let isNew =
             beat.Profile <> before.Profile
@@ -266,11 +280,12 @@ module StreamsRules =
 
         let left = ConsumerRules.leave beat.Common group
 
+        // A changed standby count is left to the next heartbeat, which raises the epoch for it.
         if left.Group.Members.ContainsKey memberId then
             TaskHandover.store memberId away left
         else
             left
-        |> (if beat.AsksShutdown then updateRun beat else id)
+        |> updateRun beat (StreamsState.ofGroup group).Run.StandbyCount
         |> GroupChange.decided (StreamsAnswered reply)
 
     let private heartbeat (context: GroupContext) (beat: StreamsHeartbeat) (group: Group) =

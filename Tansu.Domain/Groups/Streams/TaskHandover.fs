@@ -16,8 +16,11 @@ module internal TaskHandover =
             add (StreamsEvent.MembersChanged(Map [ memberId, one ])) change
 
     /// Makes warm-up tasks standby tasks, so that the next assignment moves their active tasks.
-    let promote (warm: Set<StreamsTask>) (one: StreamsMember) : StreamsMember =
-        TaskTargets.aim (one.TargetStandby + warm) (one.TargetWarmup - warm) one
+    let promote (warm: Set<StreamsTask>) (one: StreamsMember) : StreamsMember = {
+        one with
+            TargetStandby = one.TargetStandby + warm
+            TargetWarmup = one.TargetWarmup - warm
+    }
 
     /// Runs the assignor.
     let assign (settings: StreamsSettings) (layout: StreamsLayout) (change: GroupChange) =
@@ -65,8 +68,15 @@ module internal TaskHandover =
         let next (target: Set<StreamsTask>) (current: Set<StreamsTask>) =
             target + Set.intersect current coming - running |> Set.filter isFree
 
+        // The role tells the awaited assignment that a warm-up has ended, whatever the member reports until then.
+        let promoted =
+            if group.Generation > streams.Active.AssignmentEpoch then
+                Set.intersect one.TargetStandby one.Warmup
+            else
+                Set.empty
+
         let standby, warmup =
-            next one.TargetStandby one.Standby, next one.TargetWarmup one.Warmup
+            next (one.TargetStandby - promoted) one.Standby, next (one.TargetWarmup + promoted) one.Warmup
 
         let isRun (closed: StreamsTask) =
             beat.Owned

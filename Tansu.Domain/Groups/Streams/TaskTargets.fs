@@ -7,14 +7,7 @@ open System.Collections.Generic
 module internal TaskTargets =
     /// A member before the assignment.
     [<NoComparison; NoEquality>]
-    type private Before = {
-        ProcessNumber: int
-        MayWarmUp: bool
-        Running: int[]
-        AimedActive: int[]
-        AimedStandby: int[]
-        AimedWarmup: int[]
-    }
+    type private Before = { Member: StreamsMember; Aimed: TaskAssignee; Running: int[]; AimedStandby: int[] }
 
     /// The tasks of a subtopology, which are neighbours in the array.
     [<Struct>]
@@ -34,69 +27,115 @@ module internal TaskTargets =
 
         places.ToArray()
 
-    /// Leaves a running stateful task with its owner if the assignor moves it to a process without its state. The new
-    /// owner gets a warm-up task, as far as the group may have any more. Returns the targets and the warm-up tasks.
-    let private holdBack (limit: int) (isStateful: bool[]) (members: Before[]) (ideal: StreamsTasks[]) =
-        let holders role =
-            TaskAssignor.holders isStateful.Length (Array.map role members)
+    /// Whether a standby or warm-up task has caught up. Clients report an unknown offset as the highest number.
+    let isWarm (acceptableLag: int64) (one: StreamsMember) (copy: StreamsTask) =
+        match one.EndOffsets.TryFind copy with
+        | Some last ->
+            let offset = defaultArg (one.Offsets.TryFind copy) 0L
 
-        let aimed, running, ready =
-            holders _.AimedActive, holders _.Running, holders _.AimedStandby
+            max last offset < System.Int64.MaxValue
+            && max 0L last - max 0L offset <= acceptableLag
+        | None -> false
 
-        let warming = holders _.AimedWarmup
+    /// Makes the function that finds the member which runs a stateful task until the assignor's choice has its state.
+    /// That is the task's owner, or a member with a standby task if the owner has left. -1 lets the task move at once.
+    let private keeperOf (tasks: StreamsTask[]) (members: Before[]) =
+        let holders (role: Before -> int[]) =
+            lazy
+                (let found = Array.create tasks.Length []
 
-        let isWith (place: int) (other: int) =
-            members[other].ProcessNumber = members[place].ProcessNumber
+                 for place in members.Length - 1 .. -1 .. 0 do
+                     for one in role members[place] do
+                         found[one] <- place :: found[one]
 
-        let keepers = Array.create isStateful.Length -1
-        let kept = Array.init members.Length (fun _ -> ResizeArray<int>())
+                 found)
 
-        let begun, fresh =
-            ResizeArray<struct (int * int)>(), ResizeArray<struct (int * int)>()
+        let aimed, running = holders _.Aimed.Active, holders _.Running
+
+        let ready, lagging, warming =
+            holders _.Aimed.Ready, holders _.Aimed.Lagging, holders _.Aimed.Warming
+
+        let rec isAmong (place: int) (others: int list) =
+            match others with
+            | [] -> false
+            | other :: rest ->
+                members[other].Aimed.Process = members[place].Aimed.Process
+                || isAmong place rest
+
+        let hasCopy (one: int) (place: int) =
+            members[place].Member.Standby.Contains tasks[one]
+            || members[place].Member.Warmup.Contains tasks[one]
+
+        fun (place: int) (one: int) ->
+            if isAmong place aimed.Value[one] || isAmong place ready.Value[one] then
+                -1
+            else
+                match aimed.Value[one] with
+                | [ owner ] when isAmong owner running.Value[one] || hasCopy one owner -> owner
+                | [] when isAmong place lagging.Value[one] || isAmong place warming.Value[one] ->
+                    defaultArg (List.tryFind (hasCopy one) ready.Value[one]) -1
+                | [] -> defaultArg (List.tryFind (hasCopy one) (ready.Value[one] @ lagging.Value[one])) -1
+                | _ -> -1
+
+    /// Leaves a stateful task with its keeper. The new owner gets a warm-up task, as far as the group may have any
+    /// more. Returns the targets with the warm-up tasks, and for each task the member that waits for it, or -1.
+    let private holdBack
+        (limit: int)
+        (tasks: StreamsTask[])
+        (isStateful: bool[])
+        (members: Before[])
+        (ideal: StreamsTasks[])
+        =
+        let keeperOf = keeperOf tasks members
+        let keepers, takers = Array.create tasks.Length -1, Array.create tasks.Length -1
+
+        let lists () =
+            Array.init members.Length (fun _ -> ResizeArray<int>())
+
+        let active, standby, warmup = lists (), lists (), lists ()
+        let begun, fresh = ResizeArray<int>(), ResizeArray<int>()
 
         for place in 0 .. members.Length - 1 do
-            if limit > 0 && members[place].MayWarmUp then
-                for one in ideal[place].Active do
-                    match aimed[one], running[one] with
-                    | [ owner ], [ runner ] when
-                        owner = runner
-                        && isStateful[one]
-                        && not (List.exists (isWith place) (owner :: ready[one]))
-                        ->
-                        keepers[one] <- owner
-                        kept[owner].Add one
-                        (if List.contains place warming[one] then begun else fresh).Add(struct (place, one))
-                    | _ -> ()
+            for one in ideal[place].Active do
+                if limit > 0 && isStateful[one] && members[place].Member.Profile.ReportsOffsets then
+                    keepers[one] <- keeperOf place one
 
-        let warmup: int list[] = Array.create members.Length []
+                if keepers[one] < 0 then
+                    active[place].Add one
+                else
+                    active[keepers[one]].Add one
+                    takers[one] <- place
 
-        for struct (place, one) in Seq.append begun fresh |> Seq.truncate limit do
-            warmup[place] <- one :: warmup[place]
+                    (if members[place].Member.TargetWarmup.Contains tasks[one] then
+                         begun
+                     else
+                         fresh)
+                        .Add
+                        one
 
-        ideal
-        |> Array.mapi (fun place tasks ->
-            let active = kept[place]
-            active.AddRange(tasks.Active |> Array.filter (fun one -> keepers[one] < 0))
-            active.Sort()
+        let warming = HashSet(Seq.append begun fresh |> Seq.truncate limit)
 
-            let standby =
-                tasks.Standby
-                |> Array.filter (fun one -> keepers[one] < 0 || not (isWith place keepers[one]))
+        for one in warming do
+            warmup[takers[one]].Add one
 
-            ({ Active = active.ToArray(); Standby = standby }: StreamsTasks), Array.ofList warmup[place])
+        // The keeper's process cannot have a standby task yet, so the new owner has that copy meanwhile.
+        for place in 0 .. members.Length - 1 do
+            for one in ideal[place].Standby do
+                if
+                    keepers[one] < 0
+                    || members[keepers[one]].Aimed.Process <> members[place].Aimed.Process
+                then
+                    standby[place].Add one
+                elif not (warming.Contains one) then
+                    standby[takers[one]].Add one
 
-    /// Sets a member's standby and warm-up tasks, and drops the offsets of all others.
-    let aim (standby: Set<StreamsTask>) (warmup: Set<StreamsTask>) (one: StreamsMember) : StreamsMember =
-        let needed (offsets: Map<StreamsTask, int64>) =
-            offsets |> Map.filter (fun key _ -> warmup.Contains key || standby.Contains key)
+        let ascending (places: ResizeArray<int>) =
+            places.Sort()
+            places.ToArray()
 
-        {
-            one with
-                TargetStandby = standby
-                TargetWarmup = warmup
-                Offsets = needed one.Offsets
-                EndOffsets = needed one.EndOffsets
-        }
+        Array.init members.Length (fun place ->
+            ascending active[place], ascending standby[place], ascending warmup[place]),
+        takers
 
     /// Runs the assignor. Returns the active targets and the members that have changed. A topology that is not ready
     /// has no tasks.
@@ -148,29 +187,32 @@ module internal TaskTargets =
             ||> Array.map2 (fun (_, one) consumer ->
                 processes.TryAdd(one.Profile.ProcessId, processes.Count) |> ignore
 
+                let standby = Set.toArray one.TargetStandby
+
+                // A warm-up task keeps its role from its promotion until this assignment.
+                let ready, lagging =
+                    standby
+                    |> Array.partition (fun copy -> one.Warmup.Contains copy || isWarm settings.AcceptableLag one copy)
+
+                let aimed: TaskAssignee = {
+                    Process = processes[one.Profile.ProcessId]
+                    Active = ofKeys consumer.Target
+                    Ready = ofTasks ready
+                    Warming = ofTasks (Set.toArray one.TargetWarmup)
+                    Lagging = ofTasks lagging
+                    Stored = ofTasks (Seq.toArray one.Offsets.Keys)
+                }
+
                 {
-                    ProcessNumber = processes[one.Profile.ProcessId]
-                    MayWarmUp = one.Profile.ReportsOffsets
-                    Running = ofKeys (consumer.Progress.Assigned |> Array.map _.Key)
-                    AimedActive = ofKeys consumer.Target
-                    AimedStandby = ofTasks (Set.toArray one.TargetStandby)
-                    AimedWarmup = ofTasks (Set.toArray one.TargetWarmup)
+                    Member = one
+                    Aimed = aimed
+                    Running = ofKeys (ConsumerState.ownedBy consumer |> Array.map _.Key)
+                    AimedStandby = Array.sort (Array.append aimed.Ready aimed.Lagging)
                 })
 
-        let assignee (_, one: StreamsMember) (known: Before) : TaskAssignee =
-            let withState =
-                Array.concat [
-                    known.AimedStandby
-                    known.AimedWarmup
-                    ofTasks (Map.toArray one.Offsets |> Array.map fst)
-                ]
-
-            let previous: StreamsTasks = { Active = known.AimedActive; Standby = withState }
-            { Process = known.ProcessNumber; Previous = previous }
-
-        let targets =
-            TaskAssignor.sticky tasks isStateful settings.StandbyCount (Array.map2 assignee members before)
-            |> holdBack settings.WarmupCount isStateful before
+        let targets, takers =
+            TaskAssignor.sticky tasks isStateful settings.StandbyCount (Array.map _.Aimed before)
+            |> holdBack settings.WarmupCount tasks isStateful before
 
         let setOf (known: Set<StreamsTask>) (had: int[]) (has: int[]) =
             if known.Count = had.Length && System.Linq.Enumerable.SequenceEqual(had, has) then
@@ -182,11 +224,28 @@ module internal TaskTargets =
         let changed = ResizeArray<string * StreamsMember>()
 
         for place in 0 .. members.Length - 1 do
-            let (memberId, one), (target, warming) = members[place], targets[place]
-            let wanted = target.Active |> Array.map (fun one -> keyOf tasks[one])
-            let standby = setOf one.TargetStandby before[place].AimedStandby target.Standby
-            let warmup = setOf one.TargetWarmup before[place].AimedWarmup (Array.sort warming)
-            let after = aim standby warmup one
+            let (memberId, one), (running, copies, warming) = members[place], targets[place]
+            let wanted = running |> Array.map (fun one -> keyOf tasks[one])
+            let standby = setOf one.TargetStandby before[place].AimedStandby copies
+            let warmup = setOf one.TargetWarmup before[place].Aimed.Warming warming
+
+            // The offsets of tasks that wait for their warm-up tell later assignments that the state is here.
+            let isAwaited (key: StreamsTask) =
+                ofTasks [| key |]
+                |> Array.exists (fun one ->
+                    takers[one] >= 0
+                    && before[takers[one]].Aimed.Process = before[place].Aimed.Process)
+
+            let isCopy (key: StreamsTask) =
+                warmup.Contains key || standby.Contains key
+
+            let after: StreamsMember = {
+                one with
+                    TargetStandby = standby
+                    TargetWarmup = warmup
+                    Offsets = one.Offsets |> Map.filter (fun key _ -> isCopy key || isAwaited key)
+                    EndOffsets = one.EndOffsets |> Map.filter (fun key _ -> isCopy key)
+            }
 
             if not (System.Linq.Enumerable.SequenceEqual(wanted, consumers[place].Target)) then
                 active.Add(struct (memberId, wanted))

@@ -399,6 +399,58 @@ let private alone = [
             Expect.isEmpty described.Members "removed"
         })
 
+    for records, isDeleted, isWarm in [ 0, false, true; 5, false, false; 5, true, true ] do
+        preparedTest
+            $"a warm-up without a known end needs an empty changelog: {records} records, deleted {isDeleted}"
+            (fun desk ->
+                task {
+                    let! _ = configure [ "acceptable.recovery.lag", "4" ] desk
+                    let! _ = desk.Create("log", 2, [])
+
+                    if records > 0 then
+                        let! _ = desk.Produce("log", [ 1, batch records ])
+                        ()
+
+                    if isDeleted then
+                        let all =
+                            DeleteRecordsRequest.DeleteRecordsPartition(PartitionIndex = 1, Offset = -1L)
+
+                        let topic =
+                            DeleteRecordsRequest.DeleteRecordsTopic(Name = "log", Partitions = [| all |])
+
+                        let! _ =
+                            desk.Ask<_, DeleteRecordsResponse>(
+                                DeleteRecordsRequest(TimeoutMs = 20_000, Topics = [| topic |]),
+                                2
+                            )
+
+                        ()
+
+                    let! _ = send (entering "m" [ logging (info "log" 0) ]) desk
+                    let! joined = send (entering "n" [ logging (info "log" 0) ]) desk
+                    Expect.equal joined.WarmupTasks[0].Partitions [| 1 |] "warming up"
+
+                    let unknown =
+                        StreamsGroupHeartbeatRequest.TaskOffset(
+                            SubtopologyId = "0",
+                            Partition = 1,
+                            Offset = Int64.MaxValue
+                        )
+
+                    let! _ =
+                        send
+                            (rest "n" joined.MemberEpoch
+                             |> but (fun one -> one.TaskEndOffsets <- [| unknown |]))
+                            desk
+
+                    let! described = describeAt desk
+
+                    Expect.equal
+                        described.Members[1].TargetAssignment.ActiveTasks.Length
+                        (if isWarm then 1 else 0)
+                        "moved"
+                })
+
     testCaseTask "a group beyond the memory for the state is refused with the way out" (fun () ->
         task {
             use! desk =

@@ -127,6 +127,66 @@ let tests =
                 |> aimsAt "b" (if isWarm then [ 3 ], [], [ 2 ] else [], [], [ 2; 3 ])
                 |> ignore
 
+        testCase "the broker's end of a changelog counts only if the member knows none, and has reached it"
+        <| fun () ->
+            let unknown = Int64.MaxValue
+
+            for reported, last, isWarm in
+                [
+                    unknown, 0L, true
+                    unknown, 510L, true
+                    unknown, 511L, false
+                    600L, 0L, false
+                ] do
+                let world = pairOf warming |> beats { warming with Ends = [ 3, reported ] } [ "b" ]
+                let beat = request { warming with Reached = [ 3, 500L ] } "b" world
+
+                sends (StreamsRules.withEnds (Func<_, _>(fun _ -> last)) beat (groupOf world)) world
+                |> if isWarm then
+                       aimsAt "b" ([ 3 ], [], [ 2 ])
+                   else
+                       shows "b" [ 3, 500L ] [ 3, reported ]
+                |> ignore
+
+        testCase "a task that has been warm moves, also if it lags again before the assignment"
+        <| fun () ->
+            let app = { warming with IntervalMs = 100 }
+
+            pairOf warming
+            |> beats (caughtUp [ 2 ] app) [ "b" ]
+            |> beats { app with Ends = [ 2, 5000L ] } [ "b" ]
+            |> later 100L
+            |> beats app [ "a" ]
+            |> aimsAt "b" ([ 2 ], [], [ 3 ])
+            |> ignore
+
+        testCase "a leaver's task runs at its standby task until the member with room has warmed up"
+        <| fun () ->
+            let copying = { app with Standbys = 1 }
+            let before = pairOf copying |> beats (caughtUp [ 0; 1 ] copying) [ "b" ]
+            let app = { copying with Warmups = 2; IntervalMs = 100 }
+
+            let after =
+                beats (leaving app) [ "a" ] before
+                |> beats app [ "c" ]
+                |> later 100L
+                |> joined app []
+
+            Expect.equal (assigned "b" after).Active.Count 4 "no task waits for its state"
+            Expect.equal (assigned "c" after).Warmup.Count 2 "warm-up tasks"
+
+        testCase "a new number of standby tasks is assigned, also if a static member's shutdown is the first to see it"
+        <| fun () ->
+            let copying = { app with Standbys = 1 }
+            let away = { copying with Instance = "i"; AtEpoch = Some ConsumerState.AwayEpoch; ShutsDown = true }
+
+            beats { app with Instance = "i" } [ "a" ] nothing
+            |> beats app [ "b" ]
+            |> beats away [ "a" ]
+            |> beats copying [ "b" ]
+            |> aimsAt "b" ([ 2; 3 ], [ 0; 1 ], [])
+            |> ignore
+
         testCase "a task moves at once if it has no state, if the process has the state, or if no offsets would come"
         <| fun () ->
             let mute (profile: StreamsProfile) : StreamsProfile = { profile with ReportsOffsets = false }
@@ -139,7 +199,7 @@ let tests =
                 ] do
                 beats sender [ "a"; id ] nothing |> aimsAt id ([ 2; 3 ], [], []) |> ignore
 
-        testCase "a task that is on its way is not held back by the next assignment"
+        testCase "a task that is on its way goes on to the member with its state, and warms up at the next one"
         <| fun () ->
             let app = { appOf 6 with Warmups = 3 }
 
@@ -147,8 +207,8 @@ let tests =
             |> beats (caughtUp [ 3; 4; 5 ] app) [ "b" ]
             |> beats app [ "c" ]
             |> aimsAt "a" ([ 0; 1; 2 ], [], [])
-            |> aimsAt "b" ([ 3; 4 ], [], [])
-            |> aimsAt "c" ([ 5 ], [], [ 2 ])
+            |> aimsAt "b" ([ 3; 4; 5 ], [], [])
+            |> aimsAt "c" ([], [], [ 2; 5 ])
             |> ignore
 
         testCase "a warm-up that has begun goes on when a newcomer needs one too"
@@ -221,12 +281,12 @@ let tests =
             let app = { appOf 3 with Standbys = 1 }
 
             joined app [ "a"; "b"; "c" ] nothing
-            |> runs "a" ([ 0 ], [ 1 ], [])
-            |> runs "b" ([ 2 ], [ 0 ], [])
-            |> runs "c" ([ 1 ], [ 2 ], [])
+            |> runs "a" ([ 0 ], [ 2 ], [])
+            |> runs "b" ([ 2 ], [ 1 ], [])
+            |> runs "c" ([ 1 ], [ 0 ], [])
             |> beats (leaving app) [ "b" ]
-            |> beats app [ "c" ]
-            |> runs "c" ([ 1; 2 ], [ 0 ], [])
+            |> beats app [ "a" ]
+            |> runs "a" ([ 0; 2 ], [ 1 ], [])
             |> ignore
 
         testCase "a copy moves within a process only after its holder has closed it, within the rebalance timeout"
