@@ -87,8 +87,8 @@ public enum RecordBatchOutcome
     DecompressedTooLarge,
 
     /// <summary>
-    /// INVALID_RECORD: a record is malformed, or its offset delta is not its position in the batch. (Kafka rewrites
-    /// such a batch; this broker stores batches as they are.)
+    /// INVALID_RECORD: a record is malformed, or its offset delta is not its position in the batch. (Kafka checks
+    /// the deltas only in compressed batches.)
     /// </summary>
     BadRecord,
 
