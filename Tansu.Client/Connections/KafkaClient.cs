@@ -183,6 +183,11 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
                     throw new KafkaClientException(KafkaError.Of(answer.ErrorCode)!.Message, isRetriable: true);
                 }
 
+                if (answer?.ErrorCode == ErrorCode.PolicyViolation)
+                {
+                    KafkaError.ThrowIf(answer.ErrorCode, await ExplainRejectionAsync(topic, token));
+                }
+
                 foreach (var partition in metadata.Topic(topic).Partitions)
                 {
                     metadata.LeaderOf(topic, partition.PartitionIndex);
@@ -191,6 +196,28 @@ internal sealed class KafkaClient(ClientOptions options) : IAsyncDisposable
                 return metadata;
             },
             cancellationToken);
+    }
+
+    /// <summary>Asks why a policy rejects a new topic, with a dry run, since Metadata has no error message.</summary>
+    private async Task<string?> ExplainRejectionAsync(string topic, CancellationToken cancellationToken)
+    {
+        var request = new CreateTopicsRequest
+        {
+            Topics = [new() { Name = topic, NumPartitions = -1, ReplicationFactor = -1 }],
+            ValidateOnly = true,
+        };
+        var connection = await AnyAsync(cancellationToken);
+        var version = connection.VersionOf<CreateTopicsRequest>();
+
+        // Earlier versions have no defaults, and the first has no dry run.
+        const short firstWithDefaults = 4;
+        if (version < firstWithDefaults)
+        {
+            return null;
+        }
+
+        var response = await connection.AskAsync(request, cancellationToken, version);
+        return Array.Find(response.Topics, static one => one.ErrorCode == ErrorCode.PolicyViolation)?.ErrorMessage;
     }
 
     private async Task<ClusterMetadata> MetadataAsync(

@@ -363,9 +363,16 @@ module Catalog =
             Configs = topic.Configs
         }
 
+        // Limits apply only to copies: the recovery window must not run out while an operator lifts one.
+        let limits =
+            if HistoryRules.isRecovery topic.Name state.History then
+                LimitCheck(Map.empty, Seq.empty)
+            else
+                limitsOf state
+
         match
             FormatLevel.require HistoryRules.Level "Restoring a topic" state.Level,
-            judgeNewTopic settings (limitsOf state) 0L state asNew
+            judgeNewTopic settings limits 0L state asNew
         with
         | ValueSome refusal, _
         | ValueNone, (_, TopicRefused refusal) -> Error refusal
@@ -723,14 +730,7 @@ module Catalog =
         | ReplacingTopic(topicId, command) ->
             let deletion, _ = judgeDeletion context.NowMs state (ById topicId)
             let without = List.fold (evolve settings) state deletion
-
-            // Limits never keep an existing topic from being recovered.
-            let defaults =
-                without.DefaultConfigs
-                |> Map.filter (fun name _ -> not (PrefixLimits.isLimit name))
-
-            let decision =
-                decide settings { without with DefaultConfigs = defaults } command context
+            let decision = decide settings without command context
 
             if decision.Events |> Array.exists _.IsTopicCreated then
                 { decision with Events = Array.append (List.toArray deletion) decision.Events }

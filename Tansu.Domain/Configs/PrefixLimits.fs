@@ -137,6 +137,20 @@ type internal LimitCheck(defaults: Map<string, string>, topics: seq<struct (stri
         | ms when ms < 0L -> Int64.MaxValue
         | ms -> ms
 
+    /// Recognizes the repartition topics of Kafka Streams, including those of foreign-key joins, by their names.
+    let isRepartition (topic: string) =
+        let endsWith (text: string) (suffix: string) =
+            text.EndsWith(suffix, StringComparison.OrdinalIgnoreCase)
+
+        let isOfJoin () =
+            // A join without a name has a number before the last word.
+            let start =
+                topic[.. topic.Length - "-topic".Length - 1].TrimEnd("-0123456789".ToCharArray())
+
+            List.exists (endsWith start) [ "-subscription-registration"; "-subscription-response" ]
+
+        endsWith topic "-repartition" || (endsWith topic "-topic" && isOfJoin ())
+
     /// Counts new partitions of a topic if they fit.
     member _.TakePartitions(topic: string, added: int) =
         match limitOf LimitKind.Partitions topic with
@@ -157,11 +171,13 @@ type internal LimitCheck(defaults: Map<string, string>, topics: seq<struct (stri
                     $"Topic '{topic}' needs {added} more partition(s), but {scopeOf limit} already have {used} \
                       ({describe limit}). Delete unused topics, or ask the operator to raise the limit."
 
-    /// Checks a topic's own configurations. A topic above the limit may keep or shorten its retention.
+    /// Checks a topic's own configurations. A topic above the limit may keep or shorten its retention. Streams purges
+    /// its repartition topics itself, and a retention would delete unprocessed records with old timestamps (KIP-443).
     member _.CheckRetention(topic: string, before: Map<string, string> option, after: Map<string, string>) =
         limitOf LimitKind.Retention topic
         |> Option.filter (fun limit ->
             retentionOf after > limit.LimitValue
+            && not (isRepartition topic)
             && before |> Option.forall (fun before -> retentionOf after > retentionOf before))
         |> Option.map (fun limit ->
             $"Topic '{topic}' would retain records for longer than {scopeOf limit} may ({describe limit}). Set its \

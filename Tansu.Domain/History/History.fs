@@ -105,6 +105,15 @@ module HistoryRules =
             .FromUnixTimeMilliseconds(inRange)
             .ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", Globalization.CultureInfo.InvariantCulture)
 
+    /// The name that keeps the records which reached a topic while a restore replaced it. It has up to 249 characters.
+    let nameOfReplaced (name: string) (id: TopicId) =
+        name[..229] + "-replaced-" + id.Value.ToString("N").Substring(0, 8)
+
+    /// Whether a restore under this name brings back a deleted topic, and so is not a copy.
+    let isRecovery (name: string) (state: HistoryState) =
+        state.DeletedTopics
+        |> Seq.exists (fun one -> name = one.DeletedName || name = nameOfReplaced one.DeletedName one.DeletedId)
+
     /// Applies one event.
     let evolve (state: HistoryState) (event: HistoryEvent) =
         match event with

@@ -195,10 +195,6 @@ let wasWritten (topicId: TopicId) (shards: seq<ShardState>) =
     |> Seq.collect _.Partitions
     |> Seq.exists (fun item -> item.Key.TopicId = topicId && item.Value.HighWatermark > 0L)
 
-/// The name that keeps the records which reached a topic while a restore replaced it. Names have up to 249 characters.
-let nameOfReplaced (topic: Topic) =
-    topic.Name[..229] + "-replaced-" + topic.Id.Value.ToString("N").Substring(0, 8)
-
 /// The state of a shard without the topics that the catalog does not have: deleted ones, and unfinished restores.
 let withoutUnknown (catalog: CatalogState) (timeMs: int64) (state: ShardState) =
     let unknown =

@@ -300,7 +300,7 @@ public sealed class ClusterHistory
         Action<string> onStep,
         CancellationToken cancellationToken)
     {
-        var (id, name) = (KafkaUuid.ToText(replaced.Id.Value), Restoration.nameOfReplaced(replaced));
+        var (id, name) = (KafkaUuid.ToText(replaced.Id.Value), HistoryRules.nameOfReplaced(replaced.Name, replaced.Id));
         try
         {
             onStep("checking the replaced topic for late records");

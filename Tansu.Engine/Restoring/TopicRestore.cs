@@ -192,6 +192,7 @@ internal sealed class TopicRestore
                 Refusal.InvalidPartitions { reason: var reason } => reason,
                 Refusal.InvalidRequest { reason: var reason } => reason,
                 Refusal.FormatLevelTooLow { reason: var reason } => reason,
+                Refusal.PolicyViolation { reason: var reason } => reason,
                 _ => "the topic cannot be added to the metadata log.",
             });
         }

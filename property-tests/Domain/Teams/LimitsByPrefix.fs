@@ -102,6 +102,26 @@ let private partitions = [
         with
         | ChangeJudged ValueNone, ChangeJudged(ValueSome(PolicyViolation _)) -> ()
         | _ -> failtest "expected only the copy to be rejected"
+
+    testCase "no limit stops the recovery of a deleted topic, or of the records that raced with it"
+    <| fun () ->
+        let before =
+            after
+                { Catalog.initial with Level = HistoryRules.Level }
+                (create [ topic "old" 4 [ "retention.ms", "-1" ] ])
+
+        let old = before.TopicsByName["old"]
+
+        for limit in [ others, "0"; others, "3"; "tansu.max.retention.ms", "1000" ] do
+            let state = after (limited [ limit ] before) (DeleteTopics [| ByName "old" |])
+
+            for name, isAccepted in [ "old", true; HistoryRules.nameOfReplaced "old" old.Id, true; "copy", false ] do
+                let restored = { old with Id = topicId 7; Name = name }
+                let begun = after state (BeginRestore(restored, "", false))
+                let finished = after begun (FinishRestore(restored, old.Id, [||], ""))
+                Expect.equal (finished.TopicsByName.ContainsKey name) isAccepted $"{name} under {limit}"
+
+            Expect.notEqual (verdicts state (create [ topic "old" 4 [] ])) [ "" ] "a new topic with the name"
 ]
 
 let private retentions = [
@@ -123,6 +143,25 @@ let private retentions = [
         Expect.equal (verdicts state (create wanted)) expected "the verdicts"
         let shorter = limited [ "log.retention.ms", "500" ] state
         Expect.equal (verdicts shorter (create [ topic "ads.inherits" 1 [] ])) [ "" ] "a default within the limit"
+
+    testCase "the repartition topics of Kafka Streams are exempt, and its other topics are not"
+    <| fun () ->
+        let state = limited [ retention, "1000" ] Catalog.initial
+
+        for name, expected in
+            [
+                "counts-repartition", ""
+                "KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000006-topic", ""
+                "KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic", ""
+                "buyers-subscription-registration-topic", ""
+                "buyers-subscription-response-topic", ""
+                "windows-changelog", $"{retention}=1000"
+                "repartition-1", $"{retention}=1000"
+                "subscription-response", $"{retention}=1000"
+                "topic", $"{retention}=1000"
+            ] do
+            let wanted = topic $"ads.app-{name}" 1 [ "retention.ms", "-1" ]
+            Expect.equal (verdicts state (create [ wanted ])) [ expected ] name
 
     testCase "a topic above the limit may keep or shorten its retention"
     <| fun () ->

@@ -130,7 +130,7 @@ let tests =
             deleted $"loses no record that races with its replacement{ending}" (fun broker _ ->
                 recreate broker
                 let topic = broker.Topic "orders"
-                let name = Restoration.nameOfReplaced topic
+                let name = HistoryRules.nameOfReplaced topic.Name topic.Id
 
                 let race count write =
                     if count = 1 then
