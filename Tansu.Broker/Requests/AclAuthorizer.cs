@@ -51,6 +51,9 @@ internal sealed record AclSettings
     /// <summary>The settings in force. A broker that lacks those which closed the cluster does not open it.</summary>
     public AclSettings Within(SecurityState security) =>
         Security.isClosed(security) && !ClosesCluster && !OpensCluster ? this with { AllowsWithoutAcl = false } : this;
+
+    /// <summary>The policy in force for a cluster with ACLs.</summary>
+    public AclPolicy PolicyOf(SecurityState security) => new(SuperUsers, Within(security).AllowsWithoutAcl ?? false);
 }
 
 /// <summary>

@@ -57,7 +57,7 @@ internal sealed class AclVerdicts
         settings = settings.Within(security);
         var index = previous is not null && previous.AreBy(security)
             ? previous._index
-            : new AclIndex(new AclPolicy(settings.SuperUsers, settings.AllowsWithoutAcl ?? false), Security.acls(security));
+            : new AclIndex(settings.PolicyOf(security), Security.acls(security));
         return new AclVerdicts(security, index, settings);
     }
 

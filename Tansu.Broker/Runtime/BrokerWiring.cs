@@ -68,6 +68,7 @@ internal static class BrokerWiring
             WorkBytes = memory.WorkBytes,
             StandbyBytes = memory.StandbyBytes,
             LakeMemoryBytes = memory.LakeBytes,
+            AclPolicyOf = settings.Acls.PolicyOf,
             GarbageGrace = options.Get(BrokerFlags.GcGrace),
             DataStoreBacklogBytes = options.Get(BrokerFlags.DataStoreBacklog),
             EraseWithin = options.Get(BrokerFlags.EraseWithin),

@@ -144,7 +144,12 @@ public sealed class Cluster : IAsyncDisposable
 
         Schemas = new SchemaRegistry(catalog, OpenSchemasAsync, Work, schemaBytes, MaxCatalogAge, options);
         _tables = Lake is null ? null : new TableKeeper(
-            catalog, shards, nodes, Peers, Schemas, new TableOptions(options, Lake, Self.Id, options.LakeMemoryBytes))
+            catalog,
+            shards,
+            nodes,
+            Peers,
+            Schemas,
+            new TableOptions(options, Lake, Self.Id, options.LakeMemoryBytes) { AclPolicyOf = options.AclPolicyOf })
         {
             IsPaused = () => Standby?.Status.PausesTables == true || logs.ShardOpener.Clock.Guard.DoubtsClock,
         };
@@ -440,7 +445,12 @@ public sealed class Cluster : IAsyncDisposable
         Func<string, bool> mayReadSubject,
         Func<Tansu.Lake.Writing.TableSample, T> show,
         CancellationToken token) => Work.RunAsync(
-        async () => show(await TablePreview.ReadAsync(Catalog, _shards, Schemas, topic, config, mayReadSubject, token)),
+        async () =>
+        {
+            var access = new TableAccess(_catalog, _options.AclPolicyOf, _options.StoreTimeout);
+            return show(
+                await TablePreview.ReadAsync(Catalog, _shards, Schemas, topic, config, mayReadSubject, access, token));
+        },
         token);
 
     /// <summary>Looks at the table of a topic, without a request.</summary>

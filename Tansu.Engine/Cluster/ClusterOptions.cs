@@ -2,6 +2,7 @@ using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Links;
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Engine.Lake;
 using Tansu.Engine.Restoring;
 using Tansu.Engine.Rollbacks;
 using Tansu.Engine.Standby;
@@ -200,6 +201,9 @@ public sealed record ClusterOptions : CommonOptions
 
     /// <summary>The most memory for writing tables, in bytes.</summary>
     public long LakeMemoryBytes { get; init; } = 64 * 1024 * 1024;
+
+    /// <summary>Returns the broker's policy for ACLs, which decide the schemas that a table may use.</summary>
+    public Func<SecurityState, AclPolicy> AclPolicyOf { get; init; } = TableAccess.DefaultPolicy;
 
     /// <summary>
     /// Called before a snapshot is decoded, so that the caller can free memory for it. The argument is the snapshot's

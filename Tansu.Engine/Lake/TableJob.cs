@@ -250,6 +250,7 @@ internal sealed class TableJob
             var origins = LakeRules.originsOf(_catalog.State, _topic.Id);
             var schemas = await ValueSchemas.ReadAsync(_schemas, _topic, origins, config, _catalog.State.Level)
                 .WaitAsync(cancellationToken);
+            schemas?.Access = new TableAccess(_catalog, _options.AclPolicyOf, _options.StoreTimeout);
             await ClaimAsync(table, cancellationToken);
 
             // Records that were gone before the table began are not missed.

@@ -1,3 +1,4 @@
+using Tansu.Domain;
 using Tansu.Lake;
 using Tansu.Lake.Storage;
 
@@ -19,6 +20,9 @@ internal sealed record TableOptions : CommonOptions
 
     /// <summary>The memory for all tables.</summary>
     public long MemoryBytes { get; }
+
+    /// <inheritdoc cref="ClusterOptions.AclPolicyOf"/>
+    public Func<SecurityState, AclPolicy> AclPolicyOf { get; init; } = TableAccess.DefaultPolicy;
 
     /// <summary>The most turns at a time. Nearly all of them wait for the lake, and hold no rows.</summary>
     public int MostTurns => (int)Math.Clamp(LargeBytes / MemoryClaim.SmallBytes, 1, 64);

@@ -18,6 +18,7 @@ internal static class TablePreview
         Topic topic,
         TableConfig config,
         Func<string, bool> mayReadSubject,
+        TableAccess access,
         CancellationToken token)
     {
         var memoryBytes = (int)Math.Min(registry.Work.StepBytes, MostBytes);
@@ -27,6 +28,7 @@ internal static class TablePreview
         var schemas = await ValueSchemas.ReadAsync(
             registry, topic, LakeRules.originsOf(catalog, topic.Id), config, catalog.Level);
         schemas?.MayReadSubject = mayReadSubject;
+        schemas?.Access = access;
         var sample = new TableSample(
             TableJob.SettingsOf(topic, config), schemas is null ? null : await schemas.DescribeAsync());
         var records = new CommittedRecords(

@@ -21,18 +21,23 @@ internal sealed class ValueSchemas
     private readonly RegistryState _state;
     private readonly string _subject;
     private readonly bool _isFramed;
+    private readonly TableOwner _owner;
     private readonly SubjectVersion[] _versions;
     private readonly Dictionary<(int Id, Guid? Guid, bool IsKey), (Schema? Schema, string? Problem)> _known = [];
     private long _knownBytes;
 
-    private ValueSchemas(SchemaRegistry registry, RegistryState state, string subject, bool isFramed)
+    private ValueSchemas(SchemaRegistry registry, RegistryState state, string subject, bool isFramed, TableOwner owner)
     {
+        _owner = owner;
         (_registry, _state, _subject, _isFramed) = (registry, state, subject, isFramed);
         _versions = Registry.versions(subject, true, state);
     }
 
-    /// <summary>Limits a preview to the schemas that its user may read. A table may use all.</summary>
+    /// <summary>Limits a preview to the schemas that its user may read.</summary>
     public Func<string, bool> MayReadSubject { get; set; } = static _ => true;
+
+    /// <summary>Withholds the schemas of other teams; null to use all.</summary>
+    public TableAccess? Access { get; set; }
 
     /// <summary>Whether values have schemas. Otherwise only keys do.</summary>
     private bool HasValues { get; init; }
@@ -68,7 +73,14 @@ internal sealed class ValueSchemas
         var hasValues = rule is not null || config.LakeSchema == "id" || isCdc || Exists(subject);
         var hasKeys = config.LakeUpserts && level >= LakeRules.KeyFieldsLevel
             && (keyRule?.NamesSchema ?? (isCdc || Exists(keySubject)));
-        return !hasValues && !hasKeys ? null : new ValueSchemas(registry, state, subject, rule?.NamesSchema ?? true)
+        if (!hasValues && !hasKeys)
+        {
+            return null;
+        }
+
+        var formerNames = Array.ConvertAll(origins, static one => one.OriginName);
+        var owner = new TableOwner(topic.Name, formerNames, [subject, keySubject]);
+        return new ValueSchemas(registry, state, subject, rule?.NamesSchema ?? true, owner)
         {
             HasValues = hasValues,
             KeySubject = hasKeys ? keySubject : null,
@@ -175,6 +187,13 @@ internal sealed class ValueSchemas
             {
                 return _known[(id, guid, isKey)] =
                     (null, $"A preview needs an ACL for Describe on a topic with schema {(object?)guid ?? id}.");
+            }
+
+            if (user is not null && Access is not null
+                && !await Access.MayUseAsync(_owner, uses.Select(static use => use.Item1)))
+            {
+                return _known[(id, guid, isKey)] = (null, $"The topic's producers may not read schema "
+                    + $"{(object?)guid ?? id}. They need an ACL for Describe on a topic with that schema.");
             }
 
             var found = user is null

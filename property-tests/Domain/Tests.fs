@@ -13,6 +13,7 @@ let tests =
         Topics.tests
         LimitsByPrefix.tests
         LargeHolders.tests
+        ForeignSchemas.tests
         Nodes.tests
         NodeWatches.tests
         Calendars.tests
