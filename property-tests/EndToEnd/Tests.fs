@@ -69,6 +69,7 @@ let tests =
         MemoryFillers.tests
         SharedBudgets.tests
         TeamsGuide.tests
+        WholeManual.tests
         IdleGroups.tests
         Registries.tests
         GroupHelloWorld.tests

@@ -1,6 +1,7 @@
 // Counts the lines of the input with Kafka Streams, exactly once, through a repartition topic and a state store. A
 // thread fails in the second half, after it has changed the store. Arguments: brokers, group.protocol, a folder for
 // the state. Prints each committed result: a word and its count so far.
+// The system properties `prefix` and `settings` give a prefix for all names, and a file with client settings.
 import java.io.*;
 import java.time.Duration;
 import java.util.*;
@@ -19,6 +20,20 @@ public class WordCounter {
     static final class PlannedFailure extends RuntimeException {
     }
 
+    static final String PREFIX = System.getProperty("prefix", "");
+
+    static Map<String, Object> clientSettings(String brokers) throws IOException {
+        var file = new Properties();
+        if (System.getProperty("settings") != null) {
+            file.load(new FileReader(System.getProperty("settings")));
+        }
+
+        var settings = new HashMap<String, Object>();
+        file.forEach((name, value) -> settings.put((String) name, value));
+        settings.put("bootstrap.servers", brokers);
+        return settings;
+    }
+
     public static void main(String[] arguments) throws Exception {
         Thread.setDefaultUncaughtExceptionHandler((thread, failure) -> {
             if (!isPlanned(failure)) {
@@ -26,15 +41,17 @@ public class WordCounter {
             }
         });
         var words = new BufferedReader(new InputStreamReader(System.in)).lines().toList();
-        var common = Map.<String, Object>of("bootstrap.servers", arguments[0]);
-        var reading = Map.<String, Object>of(
-            "bootstrap.servers", arguments[0], "isolation.level", "read_committed", "auto.offset.reset", "earliest");
+        var common = clientSettings(arguments[0]);
+        var reading = new HashMap<>(common);
+        reading.putAll(Map.of("isolation.level", "read_committed", "auto.offset.reset", "earliest"));
         var failures = new AtomicInteger();
         try (var admin = Admin.create(common);
             var producer = new KafkaProducer<>(common, new StringSerializer(), new StringSerializer());
             var consumer = new KafkaConsumer<>(reading, new StringDeserializer(), new LongDeserializer());
             var streams = new KafkaStreams(topology(words.size() * 3 / 4), settings(arguments))) {
-            admin.createTopics(List.of(new NewTopic("words", 3, (short) 1), new NewTopic("counts", 1, (short) 1))).all().get();
+            admin.createTopics(List.of(
+                new NewTopic(PREFIX + "words", 3, (short) 1), new NewTopic(PREFIX + "counts", 1, (short) 1)))
+                .all().get();
             streams.setUncaughtExceptionHandler(failure -> {
                 if (!isPlanned(failure)) {
                     fail(failure);
@@ -44,11 +61,11 @@ public class WordCounter {
                 return StreamThreadExceptionResponse.REPLACE_THREAD;
             });
             streams.start();
-            var output = new TopicPartition("counts", 0);
+            var output = new TopicPartition(PREFIX + "counts", 0);
             consumer.assign(List.of(output));
             var printed = 0;
             for (var number = 1; number <= words.size(); number++) {
-                producer.send(new ProducerRecord<>("words", "" + number, words.get(number - 1)));
+                producer.send(new ProducerRecord<>(PREFIX + "words", "" + number, words.get(number - 1)));
 
                 // The first half is committed before the failure, so the store has to come back from its changelog.
                 while (printed < number && (number == words.size() / 2 || number == words.size())) {
@@ -69,7 +86,7 @@ public class WordCounter {
     static Topology topology(int failingRecord) {
         var seen = new AtomicInteger();
         var builder = new StreamsBuilder();
-        builder.stream("words", Consumed.with(Serdes.String(), Serdes.String()))
+        builder.stream(PREFIX + "words", Consumed.with(Serdes.String(), Serdes.String()))
             .groupBy((key, word) -> word, Grouped.with(Serdes.String(), Serdes.String()))
             .count(Materialized.<String, Long>as(Stores.inMemoryKeyValueStore("counts")).withCachingDisabled())
             .toStream()
@@ -78,14 +95,15 @@ public class WordCounter {
                     throw new PlannedFailure();
                 }
             })
-            .to("counts", Produced.with(Serdes.String(), Serdes.Long()));
+            .to(PREFIX + "counts", Produced.with(Serdes.String(), Serdes.Long()));
         return builder.build();
     }
 
-    static Properties settings(String[] arguments) {
+    static Properties settings(String[] arguments) throws IOException {
         var settings = new Properties();
+        settings.putAll(clientSettings(arguments[0]));
         settings.putAll(Map.of(
-            "application.id", "counter", "bootstrap.servers", arguments[0], "group.protocol", arguments[1],
+            "application.id", PREFIX + "counter", "group.protocol", arguments[1],
             "state.dir", arguments[2], "processing.guarantee", "exactly_once_v2", "num.stream.threads", 2,
             "transaction.timeout.ms", 30000));
         if (arguments[1].equals("classic")) {

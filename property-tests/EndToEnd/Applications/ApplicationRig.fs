@@ -21,18 +21,22 @@ open Tansu.PropertyTests.Waiting
 let private rounds =
     OptIn.tryValue "APPLICATION_ROUNDS" |> Option.fold (fun _ -> int) 2
 
-/// Reads the guide's block of properties that begins with this comment, so that the published settings are tested.
-let fromGuide (title: string) =
-    let page =
-        File.ReadAllText(Path.Combine(Machine.repository, "docs/guides/applications.md"))
+/// Reads a guide's first block of properties under a heading or a comment, so that the published settings are tested.
+let settingsIn (guide: string) (title: string) =
+    let page = File.ReadAllText(Path.Combine(Machine.repository, "docs/guides", guide))
 
-    let block = Regex.Match(page, $"```properties\n# {title}\n([^`]+)```")
-    Expect.isTrue block.Success $"the guide has the settings '{title}'"
+    let block =
+        Regex.Match(page, $"(?s)(?:```properties\n# {title}\n|## {title}\n.*?```properties\n)([^`]+)```")
+
+    Expect.isTrue block.Success $"{guide} has the settings '{title}'"
+    let lines = block.Groups[1].Value.Replace("\\\n", "")
 
     [
-        for line in Regex.Matches(block.Groups[1].Value, "^([^#=\n]+)=(.*)$", RegexOptions.Multiline) ->
+        for line in Regex.Matches(lines, "^([^#=\n]+)=(.*)$", RegexOptions.Multiline) ->
             line.Groups[1].Value, line.Groups[2].Value
     ]
+
+let fromGuide = settingsIn "applications.md"
 
 /// Three brokers that keep their addresses when they restart.
 type Brokers(directory: string) =

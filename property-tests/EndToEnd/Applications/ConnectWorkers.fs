@@ -25,7 +25,7 @@ let workerSettings (bootstrap: string) (url: string) = [
         $"{part}.converter", "org.apache.kafka.connect.converters.ByteArrayConverter"
 ]
 
-let private connectorSettings (bootstrap: string) = [
+let connectorSettings (bootstrap: string) = [
     yield! fromGuide "Source connector"
     "connector.class", "org.apache.kafka.connect.mirror.MirrorSourceConnector"
     "tasks.max", "2"

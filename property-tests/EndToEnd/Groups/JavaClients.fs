@@ -21,10 +21,12 @@ let argumentsOf (libraries: string) (program: string) = [
     Path.Combine(Machine.repository, "property-tests", "clients", program + ".java")
 ]
 
-/// Runs a program against a new broker, and returns the lines of its output.
-let private run (program: string) (flags: string) (arguments: string list) (input: string list) =
+/// Runs a program with arguments and input against a cluster that has these flags. Returns the lines of its output.
+type Runner = string -> string -> string list -> string list -> string list
+
+/// Runs a program with options for the JVM, and returns the lines of its output.
+let runAgainst (bootstrap: string) (options: string list) program (arguments: string list) (input: string list) =
     let folder = Jars.folder "kafka/libs"
-    use broker = new FlaggedBroker(List.ofArray (flags.Split ' '))
 
     // Kafka Streams needs most of a minute beside other tests.
     let limit = 3.0 * patience
@@ -32,13 +34,19 @@ let private run (program: string) (flags: string) (arguments: string list) (inpu
     // A program that waits for a lost record must not outlive its test.
     let command =
         [ "--verbose"; string (limit.TotalSeconds - 2.0); "java" ]
+        @ options
         @ argumentsOf folder program
-        @ broker.Process.Bootstrap :: arguments
+        @ bootstrap :: arguments
 
     let output = (shellWithin limit "timeout" command (String.Join('\n', input))).Result
     List.ofArray (output.Split('\n', StringSplitOptions.RemoveEmptyEntries))
 
-let private queue (backoffMs: int) () =
+let private onNewBroker: Runner =
+    fun program flags arguments input ->
+        use broker = new FlaggedBroker(List.ofArray (flags.Split ' '))
+        runAgainst broker.Process.Bootstrap [] program arguments input
+
+let queue (run: Runner) (backoffMs: int) () =
     let random = Random(int Check.seed)
     let fates = [| "accept"; "accept"; "accept"; "retry"; "reject"; "fail" |]
     let jobs = List.init 300 (fun number -> number, fates[random.Next fates.Length])
@@ -63,7 +71,7 @@ let private queue (backoffMs: int) () =
 
     Expect.sequenceEqual (List.sort output) (List.sort expected) "deliveries and dead letters"
 
-let private counting (protocol: string) () =
+let counting (run: Runner) (protocol: string) () =
     use scratch = new Scratch()
     let random = Random(int Check.seed)
     let words = List.init 2000 (fun _ -> $"word{random.Next 20}")
@@ -87,11 +95,11 @@ let private counting (protocol: string) () =
 
 let tests =
     testList "Java" [
-        testCase "share consumers get each job as often as they ask for, also in added partitions" (queue 0)
-        testCase "share consumers get no job again before its retry backoff has ended" (queue 300)
+        testCase "share consumers get each job as often as they ask for, also in added partitions" (queue onNewBroker 0)
+        testCase "share consumers get no job again before its retry backoff has ended" (queue onNewBroker 300)
         for protocol in [ "classic"; "streams" ] do
             testCase
                 $"Kafka Streams counts exactly once although a thread fails, with group.protocol={protocol}"
-                (counting protocol)
+                (counting onNewBroker protocol)
             |> if protocol = "classic" then Tier.ci else id
     ]

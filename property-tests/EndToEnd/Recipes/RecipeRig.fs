@@ -20,8 +20,9 @@ type Recipe = { page: string; heading: string; lines: string list }
 
 let private folder = Path.Combine(Machine.repository, "docs/operations")
 
-let recipes () = [
-    for file in Array.sort (Directory.GetFiles(folder, "*.md")) do
+/// The blocks of these pages.
+let recipesIn (files: string seq) = [
+    for file in files do
         let text = File.ReadAllText file
 
         for block in Regex.Matches(text, "```sh\n(.*?)\n *```", RegexOptions.Singleline) do
@@ -33,6 +34,15 @@ let recipes () = [
                 ]
             }
 ]
+
+/// The blocks of the operations pages.
+let recipes () =
+    recipesIn (Array.sort (Directory.GetFiles(folder, "*.md")))
+
+/// The lines of a block, or all as one step if they share a variable.
+let stepsOf (recipe: Recipe) =
+    let script = String.concat "\n" recipe.lines
+    if script.Contains "=$(" then [ script ] else recipe.lines
 
 let linesOf (heading: string) =
     match recipes () |> List.filter (fun recipe -> recipe.heading = heading) with
@@ -48,7 +58,10 @@ let quoted (page: string) (start: string) =
 
 /// A producer of numbers and a group member, with librdkafka's defaults. The member creates a missing topic, which is
 /// the default of the Java client.
-type Traffic(bootstrap: string, topic: string, group: string, ?startsPaused: bool) =
+type Traffic(bootstrap: string, topic: string, group: string, ?startsPaused: bool, ?login: (string * string) list) =
+    let settings () =
+        Collections.Generic.Dictionary(dict (defaultArg login []))
+
     let acknowledged, consumed = ConcurrentQueue<int>(), ConcurrentQueue<int>()
     let said = ConcurrentQueue<string>()
     let stop = new CancellationTokenSource()
@@ -56,13 +69,13 @@ type Traffic(bootstrap: string, topic: string, group: string, ?startsPaused: boo
     let mutable isPaused = defaultArg startsPaused false
 
     let producer =
-        ProducerBuilder<Null, string>(ProducerConfig(BootstrapServers = bootstrap))
+        ProducerBuilder<Null, string>(ProducerConfig(settings (), BootstrapServers = bootstrap))
             .SetLogHandler(fun _ line -> said.Enqueue line.Message)
             .Build()
 
     let consumer =
         ConsumerBuilder<Ignore, string>(
-            ConsumerConfig(BootstrapServers = bootstrap, GroupId = group, AllowAutoCreateTopics = true)
+            ConsumerConfig(settings (), BootstrapServers = bootstrap, GroupId = group, AllowAutoCreateTopics = true)
         )
             .SetLogHandler(fun _ line -> said.Enqueue line.Message)
             .Build()
@@ -142,7 +155,9 @@ let numbersIn (broker: FlaggedBroker) (topic: string) =
     Expect.equal ended.exitCode 0 ended.error
     Regex.Matches(ended.output, @"\d+") |> Seq.map (_.Value >> int) |> set
 
-type Operator(scene: Scene) =
+/// `security` has the variables of brokers that require TLS and SASL.
+type Operator(scene: Scene, ?security: (string * string) list) =
+    let scheme = if security.IsSome then "sasl+tls" else "tcp"
     let address = $"127.0.0.1:{Machine.freePort ()}"
     let mutable broker: FlaggedBroker option = None
     let mutable other: FlaggedBroker option = None
@@ -156,22 +171,26 @@ type Operator(scene: Scene) =
     /// The last broker that was started beside it.
     member _.Other = other.Value
 
+    /// The variables with which commands log in.
+    member val Login: (string * string) list = [] with get, set
+
     /// Runs a line in a shell, or starts its broker. Returns the output.
-    member _.Type(line: string) =
+    member this.Type(line: string) =
         let line =
             Regex.Replace(line, @"/srv/tansu|/var/lib/tansu|(?<= )\.(?=/)", scene.Path).Replace("s3://", "s3://test/")
 
         if line.EndsWith " &" then
             let flags = line["tansu ".Length .. line.Length - 3]
-            broker <- Some(scene.Start $"{flags} --listener-url tcp://{address}")
+            broker <- Some(scene.Start($"{flags} --listener-url {scheme}://{address}", ?variables = security))
             ""
         elif line.StartsWith "tansu --" then
-            other <- Some(scene.Start(line.Substring "tansu ".Length))
+            other <- Some(scene.Start(line.Substring "tansu ".Length, ?variables = security))
             ""
         else
             let variables =
-                ("BOOTSTRAP_SERVER", address)
-                :: Map.toList (S3Server.environment (scene.Mock.Endpoint 0))
+                [ "BOOTSTRAP_SERVER", address ]
+                @ this.Login
+                @ Map.toList (S3Server.environment (scene.Mock.Endpoint 0))
 
             let script = "program=(\"$@\"); tansu() { \"${program[@]}\" \"$@\"; }; " + line
 

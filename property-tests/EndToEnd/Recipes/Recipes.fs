@@ -117,18 +117,19 @@ let private firstAcl =
         traffic.ExpectFlow "the first ACL")
 
 /// The recipes that need preparation, and so have a test of their own. The tests of the image run its container.
-let private elsewhere =
+let elsewhere =
     [
         "Recover a deleted topic"
         "Back up a cluster"
         "Restore from a backup"
         "Authentication"
         "Access token"
+        "Grant on-call access"
     ]
     @ Runbook.headings
 
 /// Replaces the examples in a line, answers its question, and shortens its duration.
-let private adapt (operator: Operator) (line: string) =
+let adapt (operator: Operator) (line: string) =
     let first (path: string) (command: string) =
         Running.text path (Running.json (operator.Type $"tansu {command} --json"))
 
@@ -164,10 +165,7 @@ let private routine =
             if not (List.contains recipe.heading elsewhere) then
                 traffic.ExpectFlow $"the recipe before {recipe.page}, {recipe.heading}"
 
-                // Lines that share a variable need one shell.
-                let script = String.concat "\n" recipe.lines
-
-                for line in (if script.Contains "=$(" then [ script ] else recipe.lines) do
+                for line in stepsOf recipe do
                     operator.Type(adapt operator line) |> ignore
 
                     if line.StartsWith "tansu --" then
