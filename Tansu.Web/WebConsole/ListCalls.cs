@@ -21,7 +21,7 @@ internal sealed class ListCalls(HttpRequest request, JsonAnswer answer, LocalCon
 {
     private const int TopicBytes = 100;
     private const int GroupBytes = 60;
-    private const int LagBytes = 64;
+    private const int LagBytes = 60;
     private const int TransactionBytes = 110;
     private const int UserBytes = 70;
     private const int AclBytes = 110;
@@ -129,9 +129,21 @@ internal sealed class ListCalls(HttpRequest request, JsonAnswer answer, LocalCon
     {
         read.After = request.Parameter("after");
         read.Count = Math.Min(Count, maxBytes / rowBytes);
-        var page = await _operations.RunAsync(read, token);
-        var (rows, hasMore) = Take(page.Rows, row => rowBytes + (nameCopies * LengthOf(nameOf(row))));
-        return (rows, hasMore ? nameOf(rows[^1]) : page.Next);
+        int BytesOf(TRow row) => rowBytes + (nameCopies * LengthOf(nameOf(row)));
+
+        // The broker's own pages may be smaller than the console's.
+        var (found, bytes) = (new List<TRow>(), 0L);
+        do
+        {
+            var page = await _operations.RunAsync(read, token);
+            found.AddRange(page.Rows);
+            bytes += page.Rows.Sum(BytesOf);
+            read.After = page.Next;
+        }
+        while (read.After is not null && found.Count < read.Count && bytes < maxBytes);
+
+        var (rows, hasMore) = Take(found, BytesOf);
+        return (rows, hasMore ? nameOf(rows[^1]) : read.After);
     }
 
     private (TRow[] Rows, bool HasMore) Take<TRow>(IEnumerable<TRow> rows, Func<TRow, int> bytesOf)

@@ -343,6 +343,21 @@ let private limits = [
         api.Get "group?group=g" |> ignore
         Expect.isNotMatch (snd (broker.Page "/metrics")) "tansu_(response|user|topic)_errors_total{" "errors"
 
+    testCase "a list that fits into the console's limit comes whole, although the broker reads it in pages"
+    <| fun () ->
+        use broker = new FlaggedBroker([ "--memory-limit"; "256MiB" ])
+        let caller = broker.Connect()
+        caller.Metadata() |> ignore
+
+        for number in 1..11_500 do
+            let request =
+                Handlers.GroupRequests.commitRequest $"console-consumer-%05d{number}" "t" [ 0, 0L ]
+
+            caller.Ask<OffsetCommitResponse>(RawClients.frame request 9) |> ignore
+
+        let listed = Api(broker, []).Get "groups"
+        Expect.equal (listed["groups"].AsArray().Count, listed["next"]) (11_500, null) "all groups"
+
     testCase "a small broker skips a batch that unpacks to 50 MB, refuses a large answer, and outlives many requests"
     <| fun () ->
         use broker = new FlaggedBroker([ "--memory-limit"; "256MiB" ])
