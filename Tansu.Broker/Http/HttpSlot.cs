@@ -112,7 +112,7 @@ internal sealed class HttpSlot(IPAddress address, TimeProvider clock)
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
             throw new KafkaFormatException(wait == HttpWait.Login
-                ? "Too many logins of this user have failed. Try again."
+                ? "Too many logins have failed lately. Try again."
                 : $"The port is full, and {Holder} has the most requests waiting. Send fewer at a time.");
         }
         finally

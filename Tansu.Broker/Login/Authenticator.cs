@@ -18,8 +18,14 @@ namespace Tansu.Broker.Login;
 /// </summary>
 internal sealed class Authenticator : IDisposable
 {
-    /// <summary>The most guesses at one user's password over HTTP whose delays run at the same time.</summary>
+    /// <summary>The most password guesses over HTTP whose delays run at the same time.</summary>
     public const int MaxGuesses = 64;
+
+    /// <summary>The most of them at one user's password.</summary>
+    public const int MaxGuessesPerUser = 32;
+
+    /// <summary>The part of them that is reserved for addresses with few guesses.</summary>
+    public const int SpareGuesses = 16;
 
     /// <summary>
     /// The least time between two renewals of one login, as in Kafka. The first renewal may come at once: kafkajs sends
@@ -41,7 +47,8 @@ internal sealed class Authenticator : IDisposable
     private readonly TimeProvider _timeProvider;
     private readonly RateLimitedLog _complaints;
     private readonly PasswordChecks _passwordChecks = new(places: Math.Max(1, Environment.ProcessorCount / 2));
-    private readonly FairPlaces _guesses = new(int.MaxValue) { MaxPerUser = MaxGuesses };
+    private readonly FairPlaces _guessesByUser = new(int.MaxValue) { MaxPerUser = MaxGuessesPerUser };
+    private readonly FairPlaces _guessesByAddress = new(MaxGuesses - SpareGuesses, SpareGuesses);
     private readonly FailureDelays _failureDelays;
     private readonly TokenKeySource? _tokenKeys;
     private readonly UserLookups _lookups;
@@ -189,29 +196,36 @@ internal sealed class Authenticator : IDisposable
         // A slow store must not make logins queue for the places of guesses.
         await _cluster.CatalogNotOlderThanAsync(UserAge);
 
-        // The right password waits too, or its quick response would tell it from the guesses. An admitted request is
-        // only here because its work has begun again.
-        var place = slot.IsAdmitted
-            ? null
-            : await slot.EnterAsync(HttpWait.Login, _guesses, Names.Printable(user), cancellationToken);
+        var places = new List<IDisposable>();
+        var guessDelay = Task.CompletedTask;
+        (LoginStep Step, Task Delay) outcome;
         try
         {
+            // The right password waits too, or its quick response would tell it from the guesses. An admitted request
+            // is only here because its work has begun again.
+            if (!slot.IsAdmitted)
+            {
+                var (name, address) = (Names.Printable(user), client.Address.ToString());
+                places.Add(await slot.EnterAsync(HttpWait.Login, _guessesByUser, name, cancellationToken));
+                places.Add(await slot.EnterAsync(HttpWait.Login, _guessesByAddress, address, cancellationToken));
+            }
+
             var exchange = new PlainExchange(Users, _passwordChecks);
-            var (step, delay) = await AskOverHttpAsync(client, exchange, $"\0{user}\0{password}", cancellationToken);
-            _ = LeaveAfterAsync(step.IsGuess ? delay : Task.CompletedTask, place);
-            place = null;
-            return (await FinishAsync(slot, step, delay, cancellationToken))?.Principal;
+            outcome = await AskOverHttpAsync(client, exchange, $"\0{user}\0{password}", cancellationToken);
+            guessDelay = outcome.Step.IsGuess ? outcome.Delay : guessDelay;
         }
         finally
         {
-            place?.Dispose();
+            _ = LeaveAfterAsync(guessDelay, places);
         }
 
-        // A guess keeps its place for the whole delay, even if its connection is evicted or closed.
-        static async Task LeaveAfterAsync(Task delay, IDisposable? place)
+        return (await FinishAsync(slot, outcome.Step, outcome.Delay, cancellationToken))?.Principal;
+
+        // A guess keeps its places for the whole delay, even if its connection is evicted or closed.
+        static async Task LeaveAfterAsync(Task delay, List<IDisposable> places)
         {
             await delay;
-            place?.Dispose();
+            places.ForEach(static place => place.Dispose());
         }
     }
 

@@ -27,6 +27,9 @@ internal sealed class HttpConnection(Socket socket, HttpSlot slot, TimeProvider 
     /// <summary>The time for the head of a request, and again for the body and the answer.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
 
+    /// <summary>The time for a TLS handshake.</summary>
+    public static readonly TimeSpan HandshakeTime = TimeSpan.FromSeconds(10);
+
     /// <summary>The time for an evicted client to finish its request, after its response has been sent.</summary>
     public static readonly TimeSpan EvictionTime = TimeSpan.FromMilliseconds(50);
 
@@ -34,7 +37,6 @@ internal sealed class HttpConnection(Socket socket, HttpSlot slot, TimeProvider 
     // discard the response.
     private const int MaxIgnoredBytes = 64 * 1024;
 
-    private static readonly TimeSpan HandshakeTime = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan ClosingTime = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _deadline = new(Patience, timeProvider);

@@ -33,6 +33,9 @@ internal sealed class HttpPort : IAsyncDisposable
     private readonly RateLimitedLog _complaints;
     private readonly TimeProvider _timeProvider;
     private readonly CancellationTokenSource _stopping = new();
+
+    /// <summary>Limits the accepted connections without a slot. They hold no buffer.</summary>
+    private readonly SemaphoreSlim _withoutSlot = new(Backlog);
     private Lazy<Task<HttpServer>>? _server;
     private Task _accepting = Task.CompletedTask;
 
@@ -61,7 +64,7 @@ internal sealed class HttpPort : IAsyncDisposable
     /// <summary>The record by which stale requests are recognized; null to drop none.</summary>
     public Disruptions? Disruptions { get; init; }
 
-    /// <summary>The most open connections. Others wait in the operating system's backlog.</summary>
+    /// <summary>The most connections that are served. Others wait.</summary>
     public int MaxConnections { get; init; } = HttpSlots.MinLimit;
 
     /// <summary>Whether only this machine can reach the port.</summary>
@@ -87,6 +90,7 @@ internal sealed class HttpPort : IAsyncDisposable
         }
 
         _stopping.Dispose();
+        _withoutSlot.Dispose();
     }
 
     /// <summary>Accepts connections until the port stops, and then waits for their end.</summary>
@@ -102,7 +106,7 @@ internal sealed class HttpPort : IAsyncDisposable
             }
             catch (Exception error) when (_stopping.IsCancellationRequested || error is ObjectDisposedException)
             {
-                return;
+                break;
             }
 #pragma warning disable CA1031 // Whatever it is, the next one is accepted.
             catch (Exception error)
@@ -112,6 +116,11 @@ internal sealed class HttpPort : IAsyncDisposable
                     LogEventLevel.Warning, "Cannot accept a connection on {Listener}: {Reason}", Address.Url, error.Message);
                 await Task.Delay(AcceptRetryDelay, _timeProvider, CancellationToken.None);
             }
+        }
+
+        for (var index = 0; index < Backlog; index++)
+        {
+            await _withoutSlot.WaitAsync();
         }
     }
 
@@ -123,7 +132,8 @@ internal sealed class HttpPort : IAsyncDisposable
             var client = HttpConnection.ClientOf(socket);
             if (_addresses.TryAdd(client.Address))
             {
-                _ = ServeAsync(socket, client.Address, slots, await slots.TakeAsync(client.Address, _stopping.Token));
+                await _withoutSlot.WaitAsync(_stopping.Token);
+                _ = ServeAsync(socket, client.Address, slots);
                 socket = null;
                 return;
             }
@@ -139,11 +149,30 @@ internal sealed class HttpPort : IAsyncDisposable
         }
     }
 
-    private async Task ServeAsync(Socket socket, IPAddress address, HttpSlots slots, HttpSlot slot)
+    /// <summary>Waits for a client's first byte before it takes a slot, so silent clients block nobody.</summary>
+    private async Task<HttpSlot> TakeSlotAsync(Socket socket, IPAddress address, HttpSlots slots)
     {
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         try
         {
+            var patience = _tls is null ? HttpConnection.Patience : HttpConnection.HandshakeTime;
+            using var late = new CancellationTokenSource(patience, _timeProvider);
+            using var either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, _stopping.Token);
+            await socket.ReceiveAsync(Memory<byte>.Empty, either.Token);
+            return await slots.TakeAsync(address, _stopping.Token);
+        }
+        finally
+        {
+            _withoutSlot.Release();
+        }
+    }
+
+    private async Task ServeAsync(Socket socket, IPAddress address, HttpSlots slots)
+    {
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        HttpSlot? slot = null;
+        try
+        {
+            slot = await TakeSlotAsync(socket, address, slots);
             var server = await _server!.Value;
             var connection = new HttpConnection(socket, slot, _timeProvider, Disruptions);
             slots.CloseWith(slot, connection.Abort);
@@ -168,7 +197,10 @@ internal sealed class HttpPort : IAsyncDisposable
         {
             _addresses.Remove(address);
             socket.Dispose();
-            slots.Release(slot);
+            if (slot is not null)
+            {
+                slots.Release(slot);
+            }
         }
     }
 

@@ -4,8 +4,8 @@ using Tansu.Broker.Http;
 namespace Tansu.Host.Http;
 
 /// <summary>
-/// Limits the open connections of one HTTP port. When a new client finds the port full, the largest holder loses a
-/// connection that is only waiting. See docs/internals/security.md. Safe for any thread.
+/// Limits the open connections of one HTTP port. When a new client finds the port full, a connection that is only
+/// waiting gives way. See docs/internals/security.md. Safe for any thread.
 /// </summary>
 /// <param name="limit">The most open connections.</param>
 /// <param name="clock">The clock of the waits.</param>
@@ -38,6 +38,9 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
     private readonly TimeSpan _grace = TimeSpan.FromMilliseconds(Math.Max(250, limit));
 
     private readonly SemaphoreSlim _free = new(limit);
+
+    /// <summary>Keeps the order of the clients that wait for a slot, of which only the first evicts.</summary>
+    private readonly SemaphoreSlim _first = new(1);
     private readonly Lock _lock = new();
     private readonly Dictionary<HttpSlot, Action?> _slots = [];
     private string? _lastHolder;
@@ -51,13 +54,21 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
     /// <summary>Waits for a slot, which the caller must <see cref="Release"/>.</summary>
     public async Task<HttpSlot> TakeAsync(IPAddress address, CancellationToken cancellationToken)
     {
-        for (var time = TimeSpan.Zero; !await _free.WaitAsync(time, cancellationToken); time = CheckInterval)
+        await _first.WaitAsync(cancellationToken);
+        try
         {
-            var count = time == TimeSpan.Zero ? 1 : LateEvictions;
-            while (count > 0 && TryEvict())
+            for (var time = TimeSpan.Zero; !await _free.WaitAsync(time, cancellationToken); time = CheckInterval)
             {
-                count--;
+                var count = time == TimeSpan.Zero ? 1 : LateEvictions;
+                while (count > 0 && TryEvict())
+                {
+                    count--;
+                }
             }
+        }
+        finally
+        {
+            _first.Release();
         }
 
         var slot = new HttpSlot(address, clock) { OnIdentified = NoteHolder };
@@ -99,6 +110,7 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
         }
 
         _free.Dispose();
+        _first.Dispose();
     }
 
     private void NoteHolder(string holder)
@@ -121,19 +133,19 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
             var isShared = _sharedAt is { } at && clock.GetElapsedTime(at) < SharedFor;
             var most = counts.Values.DefaultIfEmpty().Max();
             var stall = clock.GetElapsedTime(_servedAt);
-            bool IsStalled(HttpSlot slot, TimeSpan time) => stall >= time && slot.Waited >= time;
+            int CountOf(HttpSlot slot) => counts.GetValueOrDefault(slot.Holder);
+
+            // Many clients with a few requests each are ordinary load, which only has to queue.
+            var patience = isShared && most > limit / 4 ? StallTime : LoneUserGrace;
             chosen = _slots.Keys
                 .Where(slot => !slot.IsEvicted && slot.Wait switch
                 {
-                    HttpWait.Client => IsStalled(slot, StallTime),
                     HttpWait.Login or HttpWait.Quota => slot.Waited >= _grace,
-
-                    // Many clients with a few requests each are ordinary load, which only has to queue.
-                    HttpWait.Turn => counts.GetValueOrDefault(slot.Holder) == most
-                        && IsStalled(slot, isShared && most > limit / 4 ? StallTime : LoneUserGrace),
+                    HttpWait.Client or HttpWait.Turn =>
+                        CountOf(slot) == most && stall >= patience && slot.Waited >= patience,
                     _ => false,
                 })
-                .MaxBy(slot => (counts.GetValueOrDefault(slot.Holder), slot.Waited));
+                .MaxBy(slot => (slot.Wait is HttpWait.Login or HttpWait.Quota, CountOf(slot), slot.Waited));
             abort = chosen?.Wait == HttpWait.Client ? _slots[chosen] : null;
         }
 

@@ -67,9 +67,14 @@ type Registry private (desk: Desk, time: ManualTime) =
     member _.Time = time
 
     /// Sends a text on a new connection. The task has the response's status, or 0 if the connection was closed.
-    member _.Send(text: string) : Task<int> =
+    member this.Send(text: string) : Task<int> = this.Send(this.Connect(), text)
+
+    member _.Connect() : TcpClient =
         let client = new TcpClient("127.0.0.1", port.Address.Endpoint.Port)
         clients.Add client
+        client
+
+    member _.Send(client: TcpClient, text: string) : Task<int> =
         client.Client.Send(Encoding.ASCII.GetBytes text) |> ignore
 
         task {
@@ -104,7 +109,6 @@ let private mistakes = [
         [
             "an old password", head list "ads:old" 0, 401
             "a deleted user", head list "gone:right" 0, 401
-            "silent connections", "", 0
             "unfinished headers", "GET /subjects HTTP/1.0\r\nAccept:", 0
             "bodies that never come", head "POST /subjects/s/versions" "ads:right" 100, 429
         ] ->
@@ -112,6 +116,7 @@ let private mistakes = [
         <| fun () ->
             task {
                 use! registry = Registry.Open()
+                let! _ = registry.Send(head list "ads:right" 0)
                 let send count = [| for _ in 1..count -> registry.Send text |]
                 let first = send (HttpSlots.MinLimit - 1)
                 let! last = registry.Send(head list "shop:right" 0)
@@ -144,6 +149,41 @@ let private loneUser =
                 Task.WhenAll [| for _ in 1..300 -> registry.Send(head list "shop:right" 0) |]
 
             Expect.allEqual statuses 200 "all are served"
+        }
+
+let private slowStarts =
+    testCaseTask "clients that are slow to send their first request stay, and keep no other client out"
+    <| fun () ->
+        task {
+            use! registry = Registry.Open()
+            let slow = [| for _ in 1..200 -> registry.Connect() |]
+
+            for user in [ "ads"; "shop" ] do
+                let! status = registry.Send(head list $"{user}:right" 0).WaitAsync patience
+                Expect.equal status 200 "a client after them"
+
+            registry.Time.Advance(TimeSpan.FromSeconds 4.0)
+
+            let! statuses =
+                Task.WhenAll [| for client in slow -> registry.Send(client, head list "shop:right" 0) |]
+
+            Expect.allEqual statuses 200 "all are served"
+        }
+
+let private slowClient =
+    testCaseTask "a full port leaves its only user the time for a request that has begun"
+    <| fun () ->
+        task {
+            let time = ManualTime()
+            let slots = HttpSlots(1, time, fun _ _ -> ())
+            let! slow = slots.TakeAsync(IPAddress.Loopback, none)
+            slow.Begin HttpWait.Client
+            time.Advance HttpConnection.Patience
+            let next = slots.TakeAsync(IPAddress.Loopback, none)
+            Expect.isFalse slow.IsEvicted "evicted"
+            slots.Release slow
+            let! _ = next
+            ()
         }
 
 let private burst =
@@ -220,7 +260,7 @@ let private guessing =
             let failing = [ for one in logins.Failures.Top() -> one.User, one.Count ]
             Expect.equal failing [ "ads", 100L ] "the user is reported"
 
-            do! fail [ for number in 2 .. Authenticator.MaxGuesses -> $"guess {number}" ]
+            do! fail [ for number in 2 .. Authenticator.MaxGuessesPerUser -> $"guess {number}" ]
             let slot, waiting = check "ads" "right"
             Expect.equal slot.Wait HttpWait.Login "even the right password waits"
             let! other = snd (check "shop" "right")
@@ -229,6 +269,38 @@ let private guessing =
             let! late = waiting
             Expect.equal late "User:ads" "after the delays"
             Expect.isEmpty (logins.Failures.Top()) "the report has ended"
+        }
+
+let private spraying =
+    testCaseTask "guesses over many usernames share one limit, which leaves room for other addresses"
+    <| fun () ->
+        task {
+            use! registry = Registry.Open()
+            let logins = registry.Desk.Broker.Logins
+
+            let check (host: int) user password =
+                let client = IPEndPoint(IPAddress.Parse $"192.0.2.{host}", 1)
+                logins.CheckAsync(client, HttpSlot(client.Address, registry.Time), user, password, none).AsTask()
+
+            let spray (hosts: int list) (expected: int) =
+                task {
+                    for host, number in List.allPairs hosts [ 1..100 ] do
+                        check host $"user {host} {number}" "guess" |> ignore
+
+                    do!
+                        eventually "the guesses have failed" (fun () ->
+                            registry.Time.Advance UserLookups.Interval
+                            logins.FailureCount >= int64 expected)
+
+                    do! Task.Delay 200
+                    registry.Time.Advance UserLookups.Interval
+                    Expect.equal logins.FailureCount (int64 expected) "guesses within one delay"
+                }
+
+            do! spray [ 1 ] (Authenticator.MaxGuesses - Authenticator.SpareGuesses)
+            let! other = check 2 "shop" "right"
+            Expect.equal other "User:shop" "a user at another address"
+            do! spray [ 3..6 ] Authenticator.MaxGuesses
         }
 
 let private failingUsers =
@@ -329,8 +401,11 @@ let tests =
     testList "shared HTTP ports" [
         yield! mistakes
         loneUser
+        slowStarts
+        slowClient
         burst
         guessing
+        spraying
         failingUsers
         quota
         repeats
