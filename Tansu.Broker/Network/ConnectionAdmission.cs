@@ -1,14 +1,16 @@
 using Tansu.Broker.Usage;
 using Tansu.Client;
+using Tansu.Domain.Clients;
 
 namespace Tansu.Broker.Network;
 
 /// <summary>
 /// Decides which clients keep a connection to a full broker (decision 0096). Above the limit, a few newcomers may log
-/// in or send a first request. Each then displaces a connection of a larger holder, or is closed. Thread-safe.
+/// in or send a first request. Each then displaces a connection of another holder, or is closed. Thread-safe.
 /// </summary>
 /// <param name="limit">The most connections, apart from newcomers and those of the command line.</param>
-internal sealed class ConnectionAdmission(int limit)
+/// <param name="clock">The clock of the connections.</param>
+internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
 {
     /// <summary>The most connections above the limit.</summary>
     public const int ExtraPlaces = 64;
@@ -20,10 +22,17 @@ internal sealed class ConnectionAdmission(int limit)
     private static readonly TimeSpan MaxSilence = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan MaxLoginTime = TimeSpan.FromSeconds(3);
 
+    /// <summary>Rejected clients reconnect often, so they share a census for this long.</summary>
+    private static readonly TimeSpan MaxCensusAge = TimeSpan.FromMilliseconds(100);
+
     private readonly Lock _lock = new();
-    private readonly ConnectionHolders _admitted = new();
+
+    /// <summary>The connections within the limit, each with its user, client id and address.</summary>
+    private readonly Dictionary<Connection, string[]> _admitted = [];
     private readonly HashSet<Connection> _newcomers = [];
     private readonly HashSet<Connection> _tools = [];
+    private Holding<Connection>? _census;
+    private long _censusAt;
 
     /// <summary>Whether the limit is reached.</summary>
     public bool IsFull
@@ -37,31 +46,33 @@ internal sealed class ConnectionAdmission(int limit)
         }
     }
 
-    /// <summary>Adds a connection that has not started yet.</summary>
-    public void Add(Connection connection)
+    /// <summary>Adds a connection that has not started yet. False if it is a newcomer above the limit.</summary>
+    public bool Add(Connection connection)
     {
         lock (_lock)
         {
             if (_admitted.Count < limit)
             {
                 _admitted.Add(connection, HolderOf(connection.Info, ""));
+                return true;
             }
-            else
-            {
-                _newcomers.Add(connection);
-            }
+
+            _newcomers.Add(connection);
+            return false;
         }
     }
 
     /// <summary>Notes that a client has logged in, or has sent its first request where no login is required.</summary>
-    /// <returns>The connection that the caller must close, which may be this one; null if there is room.</returns>
+    /// <returns>
+    /// The connection that the caller must close; null if there is room. If it is this one, it may try again instead.
+    /// </returns>
     public Connection? Identify(Connection connection, string clientId)
     {
         var holder = HolderOf(connection.Info, Creators.WithoutNumbers(clientId));
         lock (_lock)
         {
-            // A connection that is in neither set is being closed already.
-            if (!_admitted.Remove(connection) && !_newcomers.Remove(connection))
+            // A connection that is in neither set is the tool's, or is being closed already.
+            if (!_admitted.Remove(connection) && !_newcomers.Contains(connection))
             {
                 return null;
             }
@@ -71,20 +82,27 @@ internal sealed class ConnectionAdmission(int limit)
             {
                 if (clientId == ClientOptions.DefaultClientId && _tools.Count < ToolPlaces)
                 {
+                    _newcomers.Remove(connection);
                     _tools.Add(connection);
                     return null;
                 }
 
-                displaced = _admitted.FindDisplaced(holder);
-                if (displaced is null)
+                // Unauthenticated clients may belong to several teams, and never displace authenticated ones.
+                var found = holder[0] == ConnectionInfo.Anonymous
+                    ? Displacement.find(Census(), holder, sharedNames: 1, growth: 1, needed: 1)
+                    : Displacement.find(Census(), holder[..1], sharedNames: 0, growth: 1, needed: 1);
+                if (found.Length == 0)
                 {
                     return connection;
                 }
 
+                displaced = found[0];
                 _admitted.Remove(displaced);
             }
 
+            _newcomers.Remove(connection);
             _admitted.Add(connection, holder);
+            _census = null;
             return displaced;
         }
     }
@@ -100,33 +118,67 @@ internal sealed class ConnectionAdmission(int limit)
         }
     }
 
-    /// <summary>Removes a connection that has ended.</summary>
+    /// <summary>Removes a connection that has ended or is rejected.</summary>
     public void Remove(Connection connection)
     {
         lock (_lock)
         {
-            _admitted.Remove(connection);
+            _census = _admitted.Remove(connection) ? null : _census;
             _newcomers.Remove(connection);
             _tools.Remove(connection);
         }
     }
 
-    /// <inheritdoc cref="ConnectionHolders.DescribeLargest"/>
-    public string? DescribeLargest()
+    /// <summary>Names the holder that most likely leaks, in a sentence; null without connections.</summary>
+    public string? DescribeSuspect()
     {
         lock (_lock)
         {
-            return _admitted.DescribeLargest();
+            if (Census() is not { Weight: > 0 } all)
+            {
+                return null;
+            }
+
+            var user = Displacement.suspect(all, all);
+            var client = Displacement.suspect(all, user);
+            var address = Displacement.suspect(all, client);
+            var origin = $"{address.Weight} of them from {address.HolderName}";
+            return user.HolderName == ConnectionInfo.Anonymous
+                ? $"The likely cause is the client id '{client.HolderName}': {client.Weight} of {all.Weight} "
+                    + $"connections, {origin}."
+                : $"The likely cause is {user.HolderName}: {user.Weight} of {all.Weight} connections, {origin} with "
+                    + $"the client id '{client.HolderName}'.";
         }
     }
 
-    private static ConnectionHolder HolderOf(ConnectionInfo info, string clientId) =>
-        new(BrokerUsage.Cut(info.Principal).ToString(), info.Address.ToString(), clientId);
+    private static string[] HolderOf(ConnectionInfo info, string clientId) =>
+        [BrokerUsage.Cut(info.Principal).ToString(), clientId, info.Address.ToString()];
 
     private static bool IsStalled(Connection newcomer)
     {
         var wire = newcomer.Wire;
         var silence = wire.Tls is { IsInHandshake: true } tls ? tls.WaitedForClient : wire.SinceActivity;
-        return wire.Age >= MaxLoginTime || (!newcomer.IsBusy && silence >= MaxSilence);
+        var isLoggingIn = newcomer.Info.Login?.Exchange is not null;
+        return wire.Age >= MaxLoginTime || (!newcomer.IsBusy && !isLoggingIn && silence >= MaxSilence);
     }
+
+    /// <summary>Leaves out connections in their login, since closing one would look like a wrong password.</summary>
+    private Holding<Connection> Census()
+    {
+        if (_census is null || clock.GetElapsedTime(_censusAt) >= MaxCensusAge)
+        {
+            var counted = _admitted.Keys.Where(static one => !one.Wire.AwaitsLogin || one.Wire.Age >= MaxLoginTime);
+            _census = Displacement.census(counted.Select(PlaceOf).ToArray());
+            _censusAt = clock.GetTimestamp();
+        }
+
+        return _census;
+    }
+
+    private Place<Connection> PlaceOf(Connection one) => new(
+        one,
+        _admitted[one],
+        placeWeight: 1,
+        (long)one.Wire.Age.TotalMilliseconds,
+        one.IsBusy ? 0 : (long)one.Wire.SinceActivity.TotalMilliseconds);
 }

@@ -15,6 +15,10 @@ public sealed class KafkaListener : IAsyncDisposable
     private const int MaxDelayed = 1000;
 
     private static readonly TimeSpan RoomCheckInterval = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan PlaceCheckInterval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The longest wait for a place. KafkaJS would retry a rejected connection about as long.</summary>
+    private static readonly TimeSpan MaxPlaceWait = TimeSpan.FromSeconds(10);
 
     /// <summary>A connection's backlog has been read once it has had none for this long.</summary>
     private static readonly TimeSpan BacklogPause = TimeSpan.FromMilliseconds(100);
@@ -202,7 +206,12 @@ public sealed class KafkaListener : IAsyncDisposable
         while (_resources.ConnectionCount - ConnectionAdmission.ExtraPlaces >= _options.MaxConnections
             && !stopping.IsCancellationRequested)
         {
-            Array.ForEach(_resources.Admission.TakeStalled(), RejectAtLimit);
+            foreach (var stalled in _resources.Admission.TakeStalled())
+            {
+                RejectAtLimit(stalled);
+                stalled.Wire.Abort();
+            }
+
             await Task.Delay(RoomCheckInterval, _options.TimeProvider, stopping)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
@@ -253,15 +262,15 @@ public sealed class KafkaListener : IAsyncDisposable
             var log = new ConnectionLog(remote, _log, _complaints);
             var connection = new Connection(transport, info, processor, _options, _resources, log)
             {
-                Identify = Identify,
+                IdentifyAsync = IdentifyAsync,
             };
             _connections[info.Id] = connection;
             Interlocked.Increment(ref _connectionCount);
             _resources.CountConnection(1);
-            _resources.Admission.Add(connection);
+            var isWithinLimit = _resources.Admission.Add(connection);
 
-            // Strangers must not take the connections of clients that are known.
-            if (_options.RequiresLogin || transport.Tls is not null)
+            // Strangers must not take the connections of clients that are known. Those above the limit take none.
+            if (isWithinLimit && (_options.RequiresLogin || transport.Tls is not null))
             {
                 if (_resources.Strangers.Add(connection) is { } closed)
                 {
@@ -289,23 +298,34 @@ public sealed class KafkaListener : IAsyncDisposable
         }
     }
 
-    private bool Identify(Connection connection, string clientId)
+    private async Task<bool> IdentifyAsync(Connection connection, string clientId)
     {
+        var wire = connection.Wire;
+        var mayWait = connection.Info.Login is not null && connection.Info.Has(Quirk.FailsWhenClosedAfterLogin);
         var closed = _resources.Admission.Identify(connection, clientId);
+        while (closed == connection && mayWait && wire.Age < MaxPlaceWait && !wire.IsStopping)
+        {
+            await Task.Delay(PlaceCheckInterval, _options.TimeProvider).ConfigureAwait(false);
+            closed = _resources.Admission.Identify(connection, clientId);
+        }
+
         if (closed == connection)
         {
+            // The last response of a login still leaves, or the client would report a wrong password.
+            _resources.Admission.Remove(connection);
             RejectAtLimit(connection);
+            wire.Stop();
         }
         else if (closed is not null)
         {
             Interlocked.Increment(ref _refusedConnectionCount);
             closed.Log.Closing(
-                "connection limit reached ({Count} open), and its client holds more connections than a new one",
+                "connection limit reached ({Count} open), and another client needs its place",
                 _options.MaxConnections);
             closed.CloseGently();
         }
 
-        return closed != connection;
+        return closed != connection && !wire.Closed.IsCancellationRequested;
     }
 
     private void RejectAtLimit(Connection connection)
@@ -314,7 +334,6 @@ public sealed class KafkaListener : IAsyncDisposable
         connection.Log.Warn(
             "Rejecting the connection from {RemoteAddress}: connection limit reached ({Count} open)",
             _options.MaxConnections);
-        connection.Wire.Abort();
     }
 
     private void Refuse(IDisposable connection, string why, string remote, int count)

@@ -26,7 +26,7 @@ internal sealed class NetworkResources(ConnectionOptions options)
     public Strangers Strangers { get; } = new(options.MaxStrangers);
 
     /// <summary>The connections by their holders, within <see cref="ConnectionOptions.MaxConnections"/>.</summary>
-    public ConnectionAdmission Admission { get; } = new(options.MaxConnections);
+    public ConnectionAdmission Admission { get; } = new(options.MaxConnections, options.TimeProvider);
 
     /// <summary>The gate before all new requests.</summary>
     public RequestGate Gate { get; } = new(options.TimeProvider);

@@ -93,6 +93,12 @@ internal enum Quirk
     /// <summary>Platformatic asks a new leader while it waits at the old one, and delivers both results.</summary>
     /// <remarks>Scenario in <c>Elasticity.fs</c>: <c>a long poll at a former leader is empty</c>.</remarks>
     FetchesFromBothLeaders = 1 << 19,
+
+    /// <summary>
+    /// KafkaJS does not retry the first request of <c>subscribe</c>, nor kafka-python that of a transaction.
+    /// </summary>
+    /// <remarks>Test: <c>lets KafkaJS wait for a place</c>.</remarks>
+    FailsWhenClosedAfterLogin = 1 << 20,
 }
 
 /// <summary>The facts by which a connection's client library is recognized.</summary>
@@ -102,7 +108,8 @@ internal readonly partial record struct ClientTraits(string? Software)
     private const Quirk OfLibrdkafka = Quirk.OvertakesOwnBatches | Quirk.NeedsDepartedLeaders | Quirk.AbandonsMemberIds
         | Quirk.AbortsAfterFailedAddition;
     private const Quirk OfJava = Quirk.KeepsUnknownTopicIds | Quirk.NeverRetriesCommits;
-    private const Quirk OfKafkaJs = Quirk.LosesPartialSends | Quirk.KeepsDepartedBrokers | Quirk.KeepsDepartedReplicas;
+    private const Quirk OfKafkaJs = Quirk.LosesPartialSends | Quirk.KeepsDepartedBrokers | Quirk.KeepsDepartedReplicas
+        | Quirk.FailsWhenClosedAfterLogin;
 
     private const short FetchVersionOfPlatformatic = 17;
 
@@ -134,7 +141,7 @@ internal readonly partial record struct ClientTraits(string? Software)
             | (MayPredate(Software, new Version(2, 10)) ? Quirk.MergesEqualAddresses : 0),
         _ when Has(Software, "kafka-java") => OfJava | Quirk.BumpsEpochWhenOvertaken,
         _ when Software.StartsWith("kgo ", StringComparison.Ordinal) => Quirk.None,
-        _ => Quirk.FailsWhenMoved | (OfId ?? 0),
+        _ => Quirk.FailsWhenMoved | Quirk.FailsWhenClosedAfterLogin | (OfId ?? 0),
     };
 
     private static short? VersionOfKafkaJs(short apiKey) =>

@@ -14,10 +14,11 @@ namespace Tansu.Broker.Shares;
 internal sealed class ShareAccess(BrokerAccess common, ShareCoordinator shares) : TopicAccess(common)
 {
     /// <summary>The share sessions of this broker's clients.</summary>
-    public ShareSessions Sessions { get; } = new(shares, common.Settings.MaxFetchSessionPartitions / 4)
-    {
-        MaxSessions = common.Settings.Get(BrokerFlags.GroupShareMaxSessions),
-    };
+    public ShareSessions Sessions { get; } =
+        new(shares, common.Settings.MaxFetchSessionPartitions / 4, common.TimeProvider)
+        {
+            MaxSessions = common.Settings.Get(BrokerFlags.GroupShareMaxSessions),
+        };
 
     /// <summary>The refusal of share groups at the cluster's format level; null if it allows them.</summary>
     public Refusal? LevelRefusal =>

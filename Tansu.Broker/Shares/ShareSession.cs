@@ -12,11 +12,14 @@ internal sealed class ShareSession(ShareCoordinator shares, string groupId, stri
     /// <summary>The member.</summary>
     public string MemberId => memberId;
 
-    /// <summary>The session's number, which rises with each new one.</summary>
-    public long Number => number;
-
     /// <summary>The user or group for which the session counts when the broker has too many.</summary>
     public required string Holder { get; init; }
+
+    /// <summary>The timestamp of the first request.</summary>
+    public required long OpenedAt { get; init; }
+
+    /// <summary>The timestamp of the last request.</summary>
+    public long UsedAt { get; set; }
 
     /// <summary>The coordinator of the member's locks.</summary>
     public ShareCoordinator Shares => shares;

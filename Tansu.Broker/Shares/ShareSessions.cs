@@ -2,6 +2,7 @@ using Tansu.Adapters.Threads;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
+using Tansu.Domain.Clients;
 using Tansu.Engine.Shares;
 
 namespace Tansu.Broker.Shares;
@@ -12,7 +13,8 @@ namespace Tansu.Broker.Shares;
 /// </summary>
 /// <param name="shares">The coordinator of locks.</param>
 /// <param name="maxPartitions">The most partitions of all sessions together.</param>
-internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
+/// <param name="clock">The clock by which sessions are idle.</param>
+internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions, TimeProvider clock)
 {
     /// <summary>The epoch of the request that opens a session.</summary>
     public const int FirstEpoch = 0;
@@ -34,7 +36,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
     /// <param name="epoch">The request's epoch. After <see cref="LastEpoch"/> the caller closes the session.</param>
     /// <param name="added">The partitions that the request names.</param>
     /// <param name="forgotten">The partitions that the member no longer fetches.</param>
-    /// <param name="holder">The user, or the group of an unauthenticated client. The largest one gives way.</param>
+    /// <param name="holder">The user, or the group of an unauthenticated client.</param>
     /// <param name="connection">Is cancelled when the request's connection closes.</param>
     public (ShareSession? Session, ErrorCode Error) Enter(
         string groupId,
@@ -46,7 +48,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
         CancellationToken connection)
     {
         ShareSession? session;
-        List<ShareSession> displaced = [];
+        ShareSession[] displaced = [];
         lock (_lock)
         {
             var isKnown = _sessions.TryGetValue((groupId, memberId), out session);
@@ -55,10 +57,12 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
                 return (null, isKnown ? ErrorCode.InvalidShareSessionEpoch : ErrorCode.ShareSessionNotFound);
             }
 
-            session ??= new ShareSession(shares, groupId, memberId, ++_lastNumber) { Holder = holder };
+            var now = clock.GetTimestamp();
+            session ??= new ShareSession(shares, groupId, memberId, ++_lastNumber) { Holder = holder, OpenedAt = now };
+            session.UsedAt = now;
             var before = isKnown ? session.Weight : 0;
             var growth = session.Weight - before + added.Count(partition => !session.Used.Contains(partition));
-            if (epoch != LastEpoch && growth > 0 && !TryMakeRoom(session.Holder, growth, !isKnown, displaced))
+            if (epoch != LastEpoch && growth > 0 && !TryMakeRoom(session.Holder, growth, !isKnown, out displaced))
             {
                 return (null, ErrorCode.ShareSessionLimitReached);
             }
@@ -86,7 +90,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
             }
         }
 
-        displaced.ForEach(static one => _ = ReleaseAsync(one));
+        Array.ForEach(displaced, static one => _ = ReleaseAsync(one));
         return (session, ErrorCode.None);
     }
 
@@ -138,38 +142,26 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
         session.Connection.Unregister();
     }
 
-    /// <summary>
-    /// Removes the newest sessions of the largest holder until a session can grow. That holder keeps at least as much
-    /// as the one that grows, so it never takes the room back. Removes none if that is not enough.
-    /// </summary>
-    private bool TryMakeRoom(string holder, long growth, bool isNew, List<ShareSession> displaced)
+    /// <summary>Removes sessions of another holder so that a session can grow, or else removes none.</summary>
+    private bool TryMakeRoom(string holder, long growth, bool isNew, out ShareSession[] displaced)
     {
-        var freed = 0L;
-        bool Fits() =>
-            _weight - freed + growth <= maxPartitions && (!isNew || _sessions.Count - displaced.Count < MaxSessions);
-        if (Fits())
+        displaced = [];
+        var needed = Math.Max(_weight + growth - maxPartitions, isNew && _sessions.Count >= MaxSessions ? 1 : 0);
+        if (needed == 0)
         {
             return true;
         }
 
-        var holders = _sessions.Values.ToLookup(static one => one.Holder);
-        var largest = holders.MaxBy(static some => some.Sum(static one => one.Weight))?.ToArray() ?? [];
-        var surplus = largest.Sum(static one => one.Weight) - holders[holder].Sum(static one => one.Weight) - growth;
-        foreach (var session in largest.OrderByDescending(static one => one.Number))
-        {
-            if (!Fits() && freed + session.Weight <= surplus)
-            {
-                freed += session.Weight;
-                displaced.Add(session);
-            }
-        }
-
-        if (!Fits())
-        {
-            return false;
-        }
-
-        displaced.ForEach(Remove);
-        return true;
+        var all = Displacement.census(_sessions.Values.Select(PlaceOf).ToArray());
+        displaced = Displacement.find(all, [holder], sharedNames: 0, growth, needed);
+        Array.ForEach(displaced, Remove);
+        return displaced.Length > 0;
     }
+
+    private Place<ShareSession> PlaceOf(ShareSession one) => new(
+        one,
+        [one.Holder],
+        one.Weight,
+        (long)clock.GetElapsedTime(one.OpenedAt).TotalMilliseconds,
+        (long)clock.GetElapsedTime(one.UsedAt).TotalMilliseconds);
 }

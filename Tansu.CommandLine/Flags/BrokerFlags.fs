@@ -519,8 +519,8 @@ let MaxConnections =
         "--max-connections"
         (Kind.optional (Kind.count 1 Int32.MaxValue))
         (Unset "20000, scaled down if the memory limit is below 2628MiB (5753MiB with TLS)")
-        "The maximum number of open connections. At the limit, a new client displaces an idle connection of the largest \
-         holder, or is closed. Kafka: max.connections."
+        "The maximum number of open connections. At the limit, a new client displaces a connection of a holder that \
+         seems to leak, or is closed. Kafka: max.connections."
 
 let MaxConnectionsPerIp =
     flag

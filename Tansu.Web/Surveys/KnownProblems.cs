@@ -65,7 +65,7 @@ internal static class KnownProblems
         var text = hasRejectedLately ? "Too many connections: some were rejected in the last five minutes."
             : admission is { IsFull: true } ? "The broker is at its connection limit."
             : null;
-        return text is not null && admission?.DescribeLargest() is { } holder ? $"{text} {holder}" : text;
+        return text is not null && admission?.DescribeSuspect() is { } holder ? $"{text} {holder}" : text;
     }
 
     private static ProblemReport? FindSpaceProblem(Cluster cluster)

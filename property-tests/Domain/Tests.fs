@@ -14,6 +14,7 @@ let tests =
         LimitsByPrefix.tests
         LargeHolders.tests
         ForeignSchemas.tests
+        Displacements.tests
         Nodes.tests
         NodeWatches.tests
         Calendars.tests

@@ -31,6 +31,9 @@ internal sealed class Connection
     /// <summary>The client id of the first request; null before.</summary>
     private string? _clientId;
 
+    /// <summary>Whether the broker has room for the client that has logged in; null before.</summary>
+    private volatile Task<bool>? _hasPlace;
+
     /// <summary>
     /// The API of the newest request. Only requests of the same API may start before it has its reply.
     /// </summary>
@@ -63,8 +66,8 @@ internal sealed class Connection
         }
     }
 
-    /// <summary>Reports the client id once the user is known. Returns false if it has closed the connection.</summary>
-    public required Func<Connection, string, bool> Identify { get; init; }
+    /// <summary>Reports the client id once the user is known. Returns false if the broker has no room.</summary>
+    public required Func<Connection, string, Task<bool>> IdentifyAsync { get; init; }
 
     /// <summary>The socket, by which the connection is stopped or closed.</summary>
     public Wire Wire { get; }
@@ -196,15 +199,14 @@ internal sealed class Connection
         Wire.Abort();
     }
 
-    /// <summary>Reports a client before the last response of its login, so that a rejected one backs off.</summary>
     private void OnLogin()
     {
         _strangers.Remove(this);
-        Identify(this, _clientId ?? "");
+        _hasPlace = IdentifyAsync(this, _clientId ?? "");
     }
 
     /// <summary>Notes the client id of the first request. False if the broker has no room for this client.</summary>
-    private bool TryIntroduce(FrameBuffer frame)
+    private Task<bool> TryIntroduceAsync(FrameBuffer frame)
     {
         // The header ends with the id's length. A malformed one is rejected later, with the reason.
         const int IdStart = ConnectionOptions.MinRequestBytes;
@@ -213,7 +215,7 @@ internal sealed class Connection
         _clientId = length > 0 && length <= bytes.Length - IdStart
             ? Encoding.UTF8.GetString(bytes.Slice(IdStart, Math.Min(length, BrokerUsage.MaxNameLength)))
             : "";
-        return _info.Login is not null || Identify(this, _clientId);
+        return _info.Login is null ? IdentifyAsync(this, _clientId) : Task.FromResult(true);
     }
 
     private void CloseStale()
@@ -270,6 +272,11 @@ internal sealed class Connection
             while (await Wire.Reader.ReadLengthAsync().ConfigureAwait(false) is { } length && !Wire.IsStopping)
             {
                 var ticket = _tickets?.Next();
+                if (_hasPlace is { } hasPlace && !await hasPlace.ConfigureAwait(false))
+                {
+                    break;
+                }
+
                 if (_info.HeldBackMs > 0)
                 {
                     await UntilLetGoAsync().ConfigureAwait(false);
@@ -300,7 +307,7 @@ internal sealed class Connection
                     ? ReadOutlineAsync(length)
                     : Wire.Reader.ReadFrameAsync(length, followsProduce, Wire.Closed);
                 var frame = await reading.ConfigureAwait(false);
-                if (_clientId is null && !TryIntroduce(frame))
+                if (_clientId is null && !await TryIntroduceAsync(frame).ConfigureAwait(false))
                 {
                     frame.Dispose();
                     return Ending.Gone;

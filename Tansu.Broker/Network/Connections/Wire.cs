@@ -68,9 +68,6 @@ internal sealed class Wire
     /// <summary>The time since anything has happened.</summary>
     public TimeSpan SinceActivity => Since(ref _lastActivity);
 
-    /// <summary>The timestamp at which anything has last happened.</summary>
-    public long LastActivityAt => Volatile.Read(ref _lastActivity);
-
     /// <summary>The time since a request has made progress.</summary>
     public TimeSpan SinceProgress => Since(ref _lastProgress);
 

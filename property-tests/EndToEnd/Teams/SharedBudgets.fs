@@ -50,8 +50,12 @@ let private inLoops threads (stopping: CancellationToken) (step: unit -> unit) =
 
     until "the load runs" (fun () -> steps.Value >= 2 * threads)
 
+/// Whether a new connection gets a response after its login.
+let private leakOne (cluster: SharedCluster) =
+    isServed (fun () -> ask<_, MetadataResponse> (cluster.LogIn "ads") 9 (MetadataRequest(Topics = [||])))
+
 let private leakConnections (cluster: SharedCluster) =
-    untilRejected (fun _ -> isServed (fun () -> cluster.LogIn "ads"))
+    untilRejected (fun _ -> leakOne cluster)
 
 let private createJobTopics (ads: Caller) =
     for size in [ 100; 1 ] do
@@ -67,7 +71,7 @@ let private fetchAll (topic: string) partitions =
 
     FetchRequest(SessionEpoch = 0, Topics = [| FetchRequest.FetchTopic(Topic = topic, Partitions = wanted) |])
 
-let private ofConnections = Some("cluster", "largest holder is User:ads")
+let private ofConnections = Some("cluster", "likely cause is User:ads")
 
 let private ofTopics =
     Some("cluster", @"topics named ads\.job-.*created by User:ads")
@@ -79,7 +83,7 @@ let private mistakes = [
         leakConnections cluster
 
         inLoops 100 stopping (fun () ->
-            isServed (fun () -> cluster.LogIn "ads") |> ignore
+            leakOne cluster |> ignore
             Thread.Sleep 200))
 
     mistake "the state, with topics" ofTopics (fun cluster _ -> createJobTopics (cluster.LogIn "ads"))

@@ -22,6 +22,22 @@ let ask<'Request, 'Response when 'Request :> IMessage<'Request> and 'Response :>
     : 'Response =
     caller.Ask<'Response>(RawClients.frame request version)
 
+/// Logs in with PLAIN.
+let logIn (user: string) (password: string) (caller: Caller) =
+    // A client that names no software and uses no other version would count as KafkaJS.
+    ask<_, ApiVersionsResponse> caller 0 (ApiVersionsRequest()) |> ignore
+
+    ask<_, SaslHandshakeResponse> caller 1 (SaslHandshakeRequest(Mechanism = "PLAIN"))
+    |> ignore
+
+    let token = ReadOnlyMemory(Encoding.UTF8.GetBytes $"\000{user}\000{password}")
+
+    let response =
+        ask<_, SaslAuthenticateResponse> caller 1 (SaslAuthenticateRequest(AuthBytes = token))
+
+    Expect.equal response.ErrorCode ErrorCode.None "the login"
+    caller
+
 /// Creates topics. Returns the result for the first.
 let createTopics caller (names: string list) (partitions: int) (configs: (string * string) list) =
     let topics = [|
@@ -140,19 +156,7 @@ type SharedCluster() =
     member _.Operate(line: string) = operate line
 
     /// Opens a connection, and logs in.
-    member _.LogIn(user: string) =
-        let caller = broker.Connect()
-
-        ask<_, SaslHandshakeResponse> caller 1 (SaslHandshakeRequest(Mechanism = "PLAIN"))
-        |> ignore
-
-        let token = ReadOnlyMemory(Encoding.UTF8.GetBytes $"\000{user}\000{password}")
-
-        let response =
-            ask<_, SaslAuthenticateResponse> caller 1 (SaslAuthenticateRequest(AuthBytes = token))
-
-        Expect.equal response.ErrorCode ErrorCode.None "the login"
-        caller
+    member _.LogIn(user: string) = logIn user password (broker.Connect())
 
     /// Registers a schema with this many fields, and returns the HTTP status.
     member _.Register(user: string, subject: string, fields: int, ?otherPassword: string) =

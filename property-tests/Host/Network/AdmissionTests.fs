@@ -1,4 +1,4 @@
-/// A broker at its connection limit: the largest holder gives way.
+/// A broker at its connection limit. Domain/Teams/Displacements.fs tests who gives way.
 module Tansu.PropertyTests.Host.AdmissionTests
 
 open System
@@ -22,6 +22,7 @@ let private requestOf (user: int) (clientId: string) =
 let private isBusy (connection: Connection) = connection.IsBusy
 
 /// A broker with room for this many connections. A request with a user's number logs in, or stands for a certificate.
+/// Only users from 100 on have KafkaJS.
 type private Full(limit: int, requiresLogin: bool) =
     let toy =
         Toy(fun request ->
@@ -32,7 +33,9 @@ type private Full(limit: int, requiresLogin: bool) =
                     else
                         $"User:{request.Id}"
 
-                request.Connection.Login.Finish(Nullable())
+                if not request.Connection.Login.IsDone then
+                    request.Connection.NoteRequest(18s, (if request.Id >= 100 then 2s else 3s), null)
+                    request.Connection.Login.Finish(Nullable())
 
             request.Echo())
 
@@ -62,11 +65,12 @@ type private Full(limit: int, requiresLogin: bool) =
                     do! eventually "all are idle" (fun () -> not (Seq.exists isBusy server.Listener.Connections))
 
                 return echo.Length > 0
-            with :? Net.Sockets.SocketException ->
-                return false
+            with
+            | :? Net.Sockets.SocketException
+            | :? IO.IOException -> return false
         }
 
-    /// Connects clients one after another, and returns those that are served.
+    /// Connects clients one after another, and returns those that are served. Every login must succeed.
     member this.Connect(user: int, clientIds: string list) =
         task {
             let served = ResizeArray()
@@ -74,11 +78,27 @@ type private Full(limit: int, requiresLogin: bool) =
             for clientId in clientIds do
                 let client = this.Open()
 
+                if requiresLogin then
+                    let! isLoggedIn = this.IsServed(client, user, clientId)
+                    Expect.isTrue isLoggedIn "the last response of the login"
+
                 match! this.IsServed(client, user, clientId) with
                 | true -> served.Add client
                 | false -> ()
 
             return List.ofSeq served
+        }
+
+    /// The number of clients whose next request gets a response.
+    member this.CountServed(connected: Client list, user: int) =
+        task {
+            let mutable count = 0
+
+            for client in connected do
+                let! isServed = this.IsServed(client, user, "")
+                count <- count + (if isServed then 1 else 0)
+
+            return count
         }
 
     interface IAsyncDisposable with
@@ -97,19 +117,15 @@ let private fullTest name limit requiresLogin (body: Full -> Task<unit>) =
 
 let private admission =
     testList "a full broker" [
-        fullTest "closes the longest idle connection of the largest user for another user" 6 true (fun full ->
+        fullTest "closes a connection of a large holder for another user" 6 true (fun full ->
             task {
                 let! leaked = full.Connect(1, numbered 9)
                 Expect.hasLength leaked 6 "one user gets the whole limit, and no more"
-
-                for client in leaked |> List.removeAt 2 do
-                    let! _ = full.IsServed(client, 1, "")
-                    ()
-
                 let! others = full.Connect(2, [ "producer-1" ])
                 Expect.hasLength others 1 "the other user"
-                do! leaked[2].ExpectClosed()
-                let holder = full.Server.Listener.Resources.Admission.DescribeLargest()
+                let! remaining = full.CountServed(leaked, 1)
+                Expect.equal remaining 5 "the holder's connections"
+                let holder = full.Server.Listener.Resources.Admission.DescribeSuspect()
 
                 Expect.stringContains
                     holder
@@ -119,12 +135,44 @@ let private admission =
                 Expect.equal full.Server.Listener.RefusedConnectionCount 4L "rejected and displaced connections"
             })
 
-        fullTest "evens two users out, and then displaces neither" 7 true (fun full ->
+        fullTest "leaves a larger user's connections alone when another one leaks" 16 true (fun full ->
+            task {
+                let! steady = full.Connect(1, numbered 12)
+                let! _ = full.CountServed(steady, 1)
+                let! leaked = full.Connect(2, numbered 6)
+                let! remaining = full.CountServed(steady, 1)
+                Expect.equal (remaining, leaked.Length) (12, 4) "the connections of both"
+            })
+
+        fullTest "lets KafkaJS wait for a place after its login" 4 true (fun full ->
+            task {
+                let! old = full.Connect(100, numbered 4)
+                let late = full.Open()
+                let! isLoggedIn = full.IsServed(late, 100, "late")
+                Expect.isTrue isLoggedIn "the login"
+                let served = full.IsServed(late, 100, "late")
+                do! Task.Delay 300
+                Expect.isFalse served.IsCompleted "its first request waits"
+                (old.Head :> IDisposable).Dispose()
+                let! isServed = served
+                Expect.isTrue isServed "once there is room"
+            })
+
+        fullTest "finishes the logins of many clients that connect at once" 4 true (fun full ->
+            task {
+                let! _ = full.Connect(1, numbered 4)
+                let burst = [ for _ in 1..10 -> full.Open() ]
+                do! eventually "all are accepted" (fun () -> full.Server.Listener.ConnectionCount = 14)
+                let! loggedIn = full.CountServed(burst, 1)
+                Expect.equal loggedIn 10 "finished logins"
+            })
+
+        fullTest "gives a second user its share, and then displaces neither" 7 true (fun full ->
             task {
                 let! _ = full.Connect(1, numbered 7)
-                let! second = full.Connect(2, numbered 10)
-                let! first = full.Connect(1, numbered 10)
-                let! again = full.Connect(2, numbered 10)
+                let! second = full.Connect(2, numbered 4)
+                let! first = full.Connect(1, numbered 2)
+                let! again = full.Connect(2, numbered 2)
                 Expect.equal (second.Length, first.Length, again.Length) (3, 0, 0) "admitted connections"
             })
 
@@ -155,7 +203,8 @@ let private admission =
                 let! leaked = full.Connect(0, numbered 6)
                 let! other = full.Connect(0, [ "shop" ])
                 Expect.equal (leaked.Length, other.Length) (4, 1) "admitted connections"
-                do! leaked.Head.ExpectClosed()
+                let! remaining = full.CountServed(leaked, 0)
+                Expect.equal remaining 3 "the connections of the leak"
                 let! isServed = full.IsServed(steady.Head, 0, "")
                 Expect.isTrue isServed "the oldest connection belongs to another application"
             })
@@ -183,7 +232,7 @@ let private admission =
                 Expect.isLessThanOrEqual full.Server.Listener.ConnectionCount most "open connections"
                 do! full.Server.Listener.StopAsync patience
                 let admission = full.Server.Listener.Resources.Admission
-                do! eventually "no holder is left" (fun () -> isNull (admission.DescribeLargest()))
+                do! eventually "no holder is left" (fun () -> isNull (admission.DescribeSuspect()))
             })
     ]
 

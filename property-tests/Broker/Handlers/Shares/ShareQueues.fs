@@ -413,7 +413,7 @@ let private sessions =
 
         deskTest "sessions have a limit, and end with their connection" (fun desk ->
             task {
-                let sessions = ShareSessions(desk.Broker.Cluster.Shares, 10L)
+                let sessions = ShareSessions(desk.Broker.Cluster.Shares, 10L, TimeProvider.System)
 
                 let five = [|
                     for index in 0..4 ->
@@ -432,23 +432,41 @@ let private sessions =
                 Expect.equal (enter "b" CancellationToken.None) ErrorCode.None "the room of the closed one"
             })
 
-        deskTest "the holder with the most sessions loses its newest ones to another, until both are even" (fun desk ->
+        deskTest "a leak of sessions gives way to a small team, and takes nothing from a larger one" (fun desk ->
             task {
-                let sessions = ShareSessions(desk.Broker.Cluster.Shares, 10L)
+                for isLeakBusy in [ false; true ] do
+                    let time = Tansu.PropertyTests.Host.ManualTime()
+                    let sessions = ShareSessions(desk.Broker.Cluster.Shares, 128L, time)
 
-                let enter epoch (holder: string) number =
-                    let struct (_, error) =
-                        sessions.Enter(holder, string number, epoch, [||], [||], holder, CancellationToken.None)
+                    let admitted epoch (holder: string) count =
+                        let enter number =
+                            let struct (_, error) =
+                                sessions.Enter(
+                                    holder,
+                                    string number,
+                                    epoch,
+                                    [||],
+                                    [||],
+                                    holder,
+                                    CancellationToken.None
+                                )
 
-                    error = ErrorCode.None
+                            error = ErrorCode.None
 
-                let admitted epoch holder =
-                    List.filter (enter epoch holder) [ 1..6 ]
+                        List.length (List.filter enter [ 1..count ])
 
-                Expect.equal (admitted 0 "ads") [ 1..5 ] "one holder gets the whole limit"
-                Expect.equal (admitted 0 "shop") [ 1; 2 ] "another holder"
-                Expect.equal (admitted 1 "ads") [ 1..3 ] "the oldest sessions go on"
-                Expect.equal (admitted 0 "ads") [ 1..3 ] "the room is not taken back"
+                    Expect.equal (admitted 0 "shop" 45) 45 "the larger team"
+                    time.Advance(TimeSpan.FromMinutes 1.0)
+                    Expect.equal (admitted 1 "shop" 45) 45 "its fetches"
+                    Expect.equal (admitted 0 "ads" 100) 19 "the leak gets the free room"
+                    time.Advance(TimeSpan.FromSeconds 10.0)
+
+                    if isLeakBusy then
+                        Expect.equal (admitted 1 "ads" 19) 19 "the fetches of the leak"
+
+                    Expect.equal (admitted 0 "mail" 3) 3 "the small team"
+                    Expect.equal (admitted 2 "shop" 45) 45 "the larger team goes on"
+                    Expect.equal (admitted 0 "ads" 100) 16 "the room is not taken back"
             })
     ]
 

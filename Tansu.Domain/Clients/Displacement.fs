@@ -1,0 +1,132 @@
+namespace Tansu.Domain.Clients
+
+/// A connection or session that takes a part of a limit.
+[<NoComparison; NoEquality>]
+type Place<'Item> = {
+    /// The connection or session.
+    Item: 'Item
+    /// The names of its holder, from the most general one. All places of a limit have equally many.
+    HolderNames: string[]
+    /// Its part of the limit.
+    PlaceWeight: int64
+    /// The time since it was opened.
+    AgeMs: int64
+    /// The time since its last request; 0 during a request.
+    SilenceMs: int64
+}
+
+/// The places of one holder, or of all.
+[<NoComparison; NoEquality>]
+type Holding<'Item> = {
+    /// The holder's name; empty for all holders.
+    HolderName: string
+    /// The places.
+    Places: Place<'Item>[]
+    /// The weight of the places.
+    Weight: int64
+    /// The weight of the idle places.
+    IdleWeight: int64
+    /// The age of the newest place.
+    NewestAgeMs: int64
+    /// The same places by their holders' next name.
+    Parts: Lazy<Holding<'Item>[]>
+}
+
+/// Decides whose connections or share sessions give way when a broker has too many (decision 0096).
+[<RequireQualifiedAccess>]
+module Displacement =
+    /// Leaked producers refresh their metadata every five minutes, and must count as idle in between.
+    let private alwaysIdleMs = 60_000L
+
+    /// A client that has just started may be silent this long before its next record.
+    let private graceMs = 5_000L
+
+    /// A leaked place is idle at once, whereas one that has long been in use may pause.
+    let private isIdle place =
+        place.SilenceMs > min (place.AgeMs / 2L) alwaysIdleMs
+
+    let rec private holdingOf depth name (places: Place<'Item>[]) = {
+        HolderName = name
+        Places = places
+        Weight = places |> Array.sumBy _.PlaceWeight
+        IdleWeight = places |> Array.sumBy (fun one -> if isIdle one then one.PlaceWeight else 0L)
+        NewestAgeMs = places |> Array.fold (fun age one -> min age one.AgeMs) System.Int64.MaxValue
+        Parts =
+            lazy
+                (places
+                 |> Array.groupBy _.HolderNames[depth]
+                 |> Array.map (fun (name, some) -> holdingOf (depth + 1) name some))
+    }
+
+    /// Groups all places of a limit by their holders.
+    let census (places: Place<'Item>[]) = holdingOf 0 "" places
+
+    /// The weight that any holder may get, and never loses. A consumer alone needs up to three connections.
+    let private shareOf (all: Holding<'Item>) = max 3L (all.Weight / 8L)
+
+    /// Finds the part of a holding that most likely leaks. Of the parts above their share, that is one whose places are
+    /// mostly idle, or else the last one to grow. The largest part may be healthy, so its size counts only at last.
+    let suspect (all: Holding<'Item>) (holding: Holding<'Item>) =
+        let large =
+            holding.Parts.Value |> Array.filter (fun one -> one.Weight > shareOf all)
+
+        match large, large |> Array.filter (fun one -> 2L * one.IdleWeight > one.Weight) with
+        | [||], _ -> holding.Parts.Value |> Array.maxBy _.Weight
+        | _, [||] -> large |> Array.minBy _.NewestAgeMs
+        | _, idle -> idle |> Array.maxBy _.IdleWeight
+
+    /// Takes the longest idle places and then the newest, until they free enough without exceeding what may be lost.
+    let private take needed spare (isAllowed: Place<'Item> -> bool) (victim: Holding<'Item>) =
+        let taken = ResizeArray()
+        let mutable freed = 0L
+
+        if needed <= spare then
+            let rank one =
+                if isIdle one then -one.SilenceMs else one.AgeMs
+
+            for one in victim.Places |> Array.filter isAllowed |> Array.sortBy rank do
+                if freed < needed && freed + one.PlaceWeight <= spare then
+                    freed <- freed + one.PlaceWeight
+                    taken.Add one.Item
+
+        if freed >= needed then Some(taken.ToArray()) else None
+
+    /// Finds the places that free the weight `needed` for a newcomer, which then holds `growth` more; empty if it must
+    /// be rejected. Holders are compared by each of its `names`, apart from the first `sharedNames`, which the loser
+    /// must share. The loser stays ahead of the newcomer, so clients that reconnect never take a place back.
+    let find (all: Holding<'Item>) (names: string[]) (sharedNames: int) (growth: int64) (needed: int64) : 'Item[] =
+        let share = shareOf all
+
+        let rec search depth (holding: Holding<'Item>) =
+            let parts = holding.Parts.Value
+            let own = parts |> Array.tryFind (fun one -> one.HolderName = names[depth])
+            let weight = own |> Option.fold (fun _ one -> one.Weight) 0L
+            let idleWeight = own |> Option.fold (fun _ one -> one.IdleWeight) 0L
+
+            let ofIdlest () =
+                let victim =
+                    parts |> Array.maxBy (fun one -> min one.IdleWeight (one.Weight - share))
+
+                let spare = min (victim.Weight - share) (victim.IdleWeight - idleWeight - growth)
+                victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)
+
+            let ofSuspect () =
+                let victim = suspect all holding
+                let spare = victim.Weight - max share (weight + growth)
+
+                if weight < share then
+                    take needed spare (fun _ -> true) victim
+                else
+                    None
+
+            let ofOwn () =
+                own
+                |> Option.filter (fun _ -> depth + 1 < names.Length)
+                |> Option.bind (search (depth + 1))
+
+            if depth < sharedNames || parts.Length = 0 then
+                ofOwn ()
+            else
+                ofIdlest () |> Option.orElseWith ofSuspect |> Option.orElseWith ofOwn
+
+        search 0 all |> Option.defaultValue [||]

@@ -1,0 +1,103 @@
+/// The connections and sessions that give way at a limit. Tests Displacement.fs.
+module Tansu.PropertyTests.Domain.Displacements
+
+open Expecto
+open Tansu.Domain.Clients
+
+let private place (holder: string) ageMs silenceMs : Place<string> = {
+    Item = holder
+    HolderNames = holder.Split '/'
+    PlaceWeight = 1L
+    AgeMs = ageMs
+    SilenceMs = silenceMs
+}
+
+/// Places that have been in use for an hour.
+let private steady holder count silenceMs =
+    List.replicate count (place holder 3_600_000L silenceMs)
+
+/// Places that were used once.
+let private idle holder count ageMs =
+    List.replicate count (place holder ageMs (ageMs - 10L))
+
+/// Places that were opened lately, and always have a request in flight.
+let private busy holder count =
+    List.replicate count (place holder 2000L 0L)
+
+/// Lets a holder try to open 100 places. Returns the holders of those that give way, with their numbers.
+let private losers (newcomer: Place<string>) (sharedNames: int) (places: Place<string> list) =
+    let held = ResizeArray places
+
+    [
+        for _ in 1..100 do
+            let all = Displacement.census (held.ToArray())
+
+            for holder in Displacement.find all newcomer.HolderNames sharedNames 1L 1L do
+                held[held.FindIndex(fun one -> one.Item = holder)] <- newcomer
+                holder
+    ]
+    |> List.countBy id
+
+let private losersTo holder = losers (place holder 0L 0L) 0
+
+let private suspectOf (places: Place<string> list) =
+    let all = Displacement.census (Array.ofList places)
+    (Displacement.suspect all all).HolderName
+
+let private leaks = [
+    "idle producers", fun count -> idle "ads" count 30_000L
+    "producers that refresh their metadata", fun count -> steady "ads" count 200_000L
+    "busy consumers", busy "ads"
+]
+
+let tests =
+    testList "displacement" [
+        for name, leak in leaks do
+            testCase $"a leak of {name} leaves a larger team alone, and is blamed" (fun () ->
+                for silenceMs in [ 0L; 1000L; 50_000L ] do
+                    let places = steady "shop" 45 silenceMs @ leak 19
+                    Expect.isEmpty (losersTo "ads" places) "displaced by the leak"
+                    Expect.equal (suspectOf places) "ads" "the cause")
+
+            testCase $"a small team gets in beside a leak of {name}, at the cost of the leak" (fun () ->
+                for places in [ leak 64; steady "shop" 45 1000L @ leak 19 ] do
+                    let lost = losersTo "mail" places
+                    Expect.equal (List.map fst lost) [ "ads" ] "the losers"
+                    Expect.isGreaterThanOrEqual (snd lost.Head) 8 "an eighth")
+
+        testCase "a large team takes the idle places of an earlier leak, which keeps an eighth" (fun () ->
+            Expect.equal (losersTo "shop" (idle "ads" 64 30_000L)) [ "ads", 56 ] "lost"
+            let places = idle "ads" 19 30_000L @ busy "shop" 45
+            Expect.isEmpty (losersTo "ads" places) "taken back"
+            Expect.equal (suspectOf places) "ads" "the cause")
+
+        testCase "a leak takes only an eighth from a team that uses all places" (fun () ->
+            Expect.equal (losersTo "ads" (steady "shop" 64 1000L)) [ "shop", 8 ] "lost")
+
+        testCase "clients that have just started keep their places" (fun () ->
+            Expect.isEmpty (losersTo "ads" (idle "shop" 45 3000L @ busy "ads" 19)) "displaced")
+
+        testCase "two idle holders are evened out, and then left alone" (fun () ->
+            let places = idle "ads" 44 30_000L @ idle "shop" 20 30_000L
+            Expect.equal (losers (place "shop" 30_000L 30_000L) 0 places) [ "ads", 12 ] "lost")
+
+        testCase "holders within their share lose nothing" (fun () ->
+            let places = [
+                for team in 1..8 do
+                    yield! idle $"team {team}" 8 30_000L
+            ]
+
+            Expect.isEmpty (losersTo "shop" places) "displaced")
+
+        testCase "a newcomer displaces only within its shared names, and there by each further name" (fun () ->
+            let places = idle "root/app/one" 32 30_000L @ busy "guest/app/one" 32
+            let losersOf holder = losers (place holder 0L 0L) 1 places
+            Expect.equal (losersOf "guest/other/one") [ "guest/app/one", 8 ] "another client id"
+            Expect.equal (losersOf "guest/app/two") [ "guest/app/one", 8 ] "another address"
+            Expect.isEmpty (losersOf "guest/app/one") "the same holder")
+
+        testCase "a heavy newcomer displaces several places, or none" (fun () ->
+            let all = Displacement.census (Array.ofList (busy "ads" 64))
+            Expect.hasLength (Displacement.find all [| "shop" |] 0 20L 15L) 15 "as many as it needs"
+            Expect.isEmpty (Displacement.find all [| "shop" |] 0 40L 40L) "it would overtake the loser")
+    ]
