@@ -90,7 +90,7 @@ type Child(command: string list, onLine: string -> unit) =
             running.WaitForExit()
             running.Dispose()
 
-/// Starts a client with an argument for each role.
-let start (client: Client) (roles: string list) onLine =
+/// Starts a client with environment variables, and an argument for each role.
+let start (client: Client) (variables: string list) (roles: string list) onLine =
     let classPath = [ for folder in Option.toList JavaClients.libraries -> $"CLASSPATH={folder}/*" ]
-    new Child(classPath @ client.Command @ roles, onLine)
+    new Child(classPath @ variables @ client.Command @ roles, onLine)

@@ -16,11 +16,18 @@ type Addresses =
     | Shared
     /// Each broker has its own inside address, and shares an outside one.
     | Mixed
+    /// Each broker has its own outside address, at which all clients log in as one user, and few connections.
+    | Sasl
 
 type Store =
     | S3
     | Postgres
     | S3WithStandby
+
+/// The connection limit of a broker with `Sasl`.
+let maxConnections = 600
+
+let private password = "secret"
 
 /// Up to five brokers, numbered from 0. Each returns to its addresses when it starts again.
 type Cluster(store: Store, addresses: Addresses) =
@@ -63,7 +70,8 @@ type Cluster(store: Store, addresses: Addresses) =
 
     let balancer =
         match addresses with
-        | Separate -> None
+        | Separate
+        | Sasl -> None
         | Shared -> balance "roundrobin" inside
         // Like Fly's proxy, it prefers the nearest open port.
         | Mixed -> balance "first" outside
@@ -75,6 +83,17 @@ type Cluster(store: Store, addresses: Addresses) =
         | Separate -> own, own
         | Shared -> own, $"tcp://{front}"
         | Mixed -> $"inside={own},outside=tcp://{outside[number]}", $"inside={own},outside=tcp://{front}"
+        | Sasl ->
+            let both = $"inside={own},outside=sasl+tcp://{outside[number]}"
+            both, both
+
+    let loginVariables = [
+        if addresses = Sasl then
+            "ADMIN_USER", "matrix"
+            "ADMIN_PASSWORD", password
+            "SUPER_USERS", "User:ANONYMOUS"
+            "MAX_CONNECTIONS", string maxConnections
+    ]
 
     let remove (number: int) =
         (snd (running.TryRemove number)).Process
@@ -90,7 +109,37 @@ type Cluster(store: Store, addresses: Addresses) =
         if addresses = Shared || (addresses = Mixed && isOutside) then
             front
         else
-            String.Join(',', running.Keys |> Seq.map (Array.get inside))
+            let own = if addresses = Sasl && isOutside then outside else inside
+            String.Join(',', running.Keys |> Seq.map (Array.get own))
+
+    /// The environment variables of the clients.
+    member _.ClientVariables = [
+        if addresses = Sasl then
+            $"MATRIX_PASSWORD={password}"
+    ]
+
+    /// Takes all free connections of the first broker as the clients' user, until the result is disposed.
+    member this.Fill() =
+        let sockets = ResizeArray<Net.Sockets.TcpClient>()
+
+        let connect () =
+            let socket = new Net.Sockets.TcpClient(NoDelay = true)
+            sockets.Add socket
+            socket.Connect(Net.IPEndPoint.Parse outside[0])
+            TeamRig.logIn "matrix" password (Caller(socket.GetStream())) |> _.Metadata()
+
+        while isServed connect do
+            ()
+
+        this.Broker(0).Process.Until("the last one is closed", fun () -> this.ConnectionCount <= maxConnections)
+
+        {
+            new IDisposable with
+                member _.Dispose() = sockets.ForEach _.Dispose()
+        }
+
+    /// The open connections of the first broker.
+    member this.ConnectionCount = int (this.Broker(0).Metric "tansu_connections")
 
     member _.Start(number: int) =
         let bound, advertised = listenersOf number
@@ -104,7 +153,11 @@ type Cluster(store: Store, addresses: Addresses) =
             "BALANCE_CONNECTIONS", (if addresses = Shared then "true" else "false")
 
         let broker =
-            new FlaggedBroker(words flags, balancing :: Map.toList (S3Server.environment (mock.Endpoint 0)))
+            new FlaggedBroker(
+                words flags,
+                balancing :: loginVariables
+                @ Map.toList (S3Server.environment (mock.Endpoint 0))
+            )
 
         started.Add broker
 

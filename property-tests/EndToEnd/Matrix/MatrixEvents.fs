@@ -192,6 +192,23 @@ let private backlog (run: Run) =
         if before.Length > 600 then
             run.Checker.Report(role, $"starves the thin topic for {before.Length / 10} of 120 MB")
 
+/// Each client starts while the old pods of its user hold all connections, which they close four seconds later.
+let private fullBroker (run: Run) =
+    let broker = run.Cluster.Broker 0
+
+    let rejected () =
+        broker.Metric "tansu_connections_refused_total"
+
+    run.Start(fun launch ->
+        use _ = run.Cluster.Fill()
+        let before = rejected ()
+        launch ()
+
+        Tansu.PropertyTests.Waiting.untilWithin (System.TimeSpan.FromMinutes 2.0) "the client connects" (fun () ->
+            rejected () > before || run.Cluster.ConnectionCount > maxConnections)
+
+        Thread.Sleep 4000)
+
 let private everyAddress = [ S3, Separate; S3, Shared; S3, Mixed ]
 
 let private event name brokers layouts play = {
@@ -224,6 +241,7 @@ let all = [
             Expected = Some "pipeline failed .*(not aware of this member|UNKNOWN_MEMBER_ID)"
     }
     event "added partitions" 3 [ S3, Mixed ] addedPartitions
+    event "briefly full broker" 1 [ S3, Sasl ] fullBroker
     // A single broker leads all partitions, so that they compete for each response.
     event "backlog" 1 [ S3, Separate ] backlog
 ]

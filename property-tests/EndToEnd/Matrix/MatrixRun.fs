@@ -148,10 +148,13 @@ type Run(cell: string, cluster: Cluster, clients: Client list) =
         cluster.Mock.Forget()
         note "settled"
 
-    /// Starts the clients. With mixed addresses, only the slow roles are inside.
-    member this.Start() =
+    /// Starts the clients. With mixed addresses, only the slow roles are inside. With `around`, they start one after
+    /// another, each when that function calls its argument.
+    member this.Start(?around: (unit -> unit) -> unit) =
         let argumentOf (role: Role) =
-            let brokers = cluster.Bootstrap(not (role.Name.Contains "-slow-"))
+            let brokers =
+                cluster.Bootstrap(cluster.Addresses = Sasl || not (role.Name.Contains "-slow-"))
+
             String.concat " " ([ role.Kind; role.Name; brokers; string role.IntervalMs ] @ role.Topics)
 
         for client in clients do
@@ -159,7 +162,16 @@ type Run(cell: string, cluster: Cluster, clients: Client list) =
                 note $"[{client.Name}] {line}"
                 checker.Read(line, now ())
 
-            children.Add(start client (List.map argumentOf (rolesOf client)) onLine)
+            let launch () =
+                children.Add(start client cluster.ClientVariables (List.map argumentOf (rolesOf client)) onLine)
+
+            match around with
+            | None -> launch ()
+            | Some around ->
+                around launch
+
+                waitUntil hangSeconds (fun () ->
+                    rolesOf client |> List.forall (fun role -> checker.HasPassed(role, 0.0)))
 
         this.Await(fun role -> checker.HasPassed(role, 0.0))
         this.Settle()

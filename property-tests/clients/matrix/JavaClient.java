@@ -57,6 +57,13 @@ public record JavaClient(String protocol, String name, String brokers, int inter
     Map<String, Object> settings(Map<String, Object> own) {
         var all = new HashMap<>(own);
         all.put("bootstrap.servers", brokers);
+        var password = System.getenv("MATRIX_PASSWORD");
+        if (password != null) {
+            all.put("security.protocol", "SASL_PLAINTEXT");
+            all.put("sasl.mechanism", "PLAIN");
+            all.put("sasl.jaas.config", "org.apache.kafka.common.security.plain.PlainLoginModule required "
+                + "username=\"matrix\" password=\"" + password + "\";");
+        }
         for (var part : List.of("key", "value")) {
             all.put(part + ".serializer", StringSerializer.class);
             all.put(part + ".deserializer", StringDeserializer.class);

@@ -13,7 +13,7 @@ import asyncio
 import sys
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
-from roles import Role, new_key, run
+from roles import Role, login_arguments, new_key, run
 
 
 def subscribe(role: Role, commits: bool) -> AIOKafkaConsumer:
@@ -23,11 +23,12 @@ def subscribe(role: Role, commits: bool) -> AIOKafkaConsumer:
         group_id=role.name,
         auto_offset_reset="earliest",
         enable_auto_commit=commits,
+        **login_arguments(),
     )
 
 
 async def produce(role: Role) -> None:
-    async with AIOKafkaProducer(bootstrap_servers=role.brokers) as producer:
+    async with AIOKafkaProducer(bootstrap_servers=role.brokers, **login_arguments()) as producer:
         while True:
             key = new_key()
             await producer.send_and_wait(role.topics[0], key, key)
@@ -42,7 +43,7 @@ async def consume(role: Role) -> None:
 
 
 async def copy(role: Role) -> None:
-    producer = AIOKafkaProducer(bootstrap_servers=role.brokers, transactional_id=role.name)
+    producer = AIOKafkaProducer(bootstrap_servers=role.brokers, transactional_id=role.name, **login_arguments())
     async with producer, subscribe(role, commits=False) as consumer:
         while True:
             if batches := await consumer.getmany(timeout_ms=1000):

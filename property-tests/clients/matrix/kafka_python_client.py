@@ -12,7 +12,7 @@ from contextlib import closing
 
 from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.consumer.fetcher import ConsumerRecord
-from roles import Role, new_key, run
+from roles import Role, login_arguments, new_key, run
 
 TIMEOUT_SECONDS = 15
 
@@ -28,11 +28,12 @@ def subscribe(role: Role, commits: bool) -> KafkaConsumer:
         group_id=role.name,
         auto_offset_reset="earliest",
         enable_auto_commit=commits,
+        **login_arguments(),
     )
 
 
 def produce(role: Role) -> None:
-    with closing(KafkaProducer(bootstrap_servers=role.brokers)) as producer:
+    with closing(KafkaProducer(bootstrap_servers=role.brokers, **login_arguments())) as producer:
         while True:
             key = new_key()
             producer.send(role.topics[0], key, key).get()
@@ -56,7 +57,7 @@ def transact(role: Role, producer: KafkaProducer, batches: dict[TopicPartition, 
 
 
 def copy(role: Role) -> None:
-    producer = KafkaProducer(bootstrap_servers=role.brokers, transactional_id=role.name)
+    producer = KafkaProducer(bootstrap_servers=role.brokers, transactional_id=role.name, **login_arguments())
     # Transactional calls have no timeout of their own.
     thread = ThreadPoolExecutor(1)
     try:

@@ -6,13 +6,16 @@
 // known: restart|scaling|killed|waking|outage|switchover | pipeline failed KafkaJS.*([Cc]oordinator|[Cc]onnection)
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka } from 'kafkajs'
-import { run } from './roles.mjs'
+import { login, run } from './roles.mjs'
 /** @import { Role } from './roles.mjs' */
 /** @import { Batch, ConsumerRunConfig, Producer, ProducerConfig } from 'kafkajs' */
 
+/** @type {(role: Role) => Kafka} */
+const clientOf = role => new Kafka({ brokers: role.brokers, sasl: login && { mechanism: 'plain', ...login } })
+
 /** @type {(role: Role, config: ProducerConfig) => Promise<Producer>} */
 async function connect(role, config) {
-  const producer = new Kafka({ brokers: role.brokers }).producer(config)
+  const producer = clientOf(role).producer(config)
   role.cleanups.push(() => producer.disconnect())
   await producer.connect()
   return producer
@@ -20,7 +23,7 @@ async function connect(role, config) {
 
 /** @type {(role: Role, config: ConsumerRunConfig) => Promise<never>} */
 async function subscribe(role, config) {
-  const consumer = new Kafka({ brokers: role.brokers }).consumer({ groupId: role.name })
+  const consumer = clientOf(role).consumer({ groupId: role.name })
   await consumer.connect()
   await consumer.subscribe({ topics: role.topics, fromBeginning: true })
   return new Promise((_, fail) => {
@@ -44,7 +47,7 @@ async function transact(role, producer, { topic, partition, messages }, from) {
 
 /** @type {(role: Role, batch: Batch) => Promise<number>} */
 async function committedOffset(role, { topic, partition }) {
-  const admin = new Kafka({ brokers: role.brokers }).admin()
+  const admin = clientOf(role).admin()
   role.cleanups.push(() => admin.disconnect())
   await admin.connect()
   const [{ partitions }] = await admin.fetchOffsets({ groupId: role.name, topics: [topic] })

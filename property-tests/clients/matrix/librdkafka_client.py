@@ -9,12 +9,20 @@ from contextlib import closing
 from typing import Callable
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from roles import Role, new_key, run
+from roles import PASSWORD, Role, new_key, run
+
+
+def connection(role: Role) -> dict[str, str]:
+    settings = {"bootstrap.servers": role.brokers}
+    if PASSWORD is not None:
+        settings |= {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN"}
+        settings |= {"sasl.username": "matrix", "sasl.password": PASSWORD}
+    return settings
 
 
 def subscribe(role: Role, commits: bool) -> Consumer:
     settings = {
-        "bootstrap.servers": role.brokers,
+        **connection(role),
         "group.id": role.name,
         "auto.offset.reset": "earliest",
         "enable.auto.commit": commits,
@@ -49,7 +57,7 @@ def retry(call: Callable[[], None]) -> None:
 
 
 def produce(role: Role) -> None:
-    producer = Producer({"bootstrap.servers": role.brokers})
+    producer = Producer(connection(role))
     errors: list[KafkaError] = []
     while True:
         key = new_key()
@@ -68,7 +76,7 @@ def consume(role: Role) -> None:
 
 
 def copy(role: Role) -> None:
-    producer = Producer({"bootstrap.servers": role.brokers, "transactional.id": role.name})
+    producer = Producer({**connection(role), "transactional.id": role.name})
     retry(producer.init_transactions)
     with closing(subscribe(role, commits=False)) as consumer:
         while True:

@@ -15,13 +15,15 @@
 // MessagesStream ends when its topic is deleted, and keeps fetching while its consumer rejoins.
 // known: undelete | consumer (failed|hangs|replays)
 import { Consumer, Producer } from '@platformatic/kafka'
-import { run } from './roles.mjs'
+import { login, run } from './roles.mjs'
 /** @import { Role } from './roles.mjs' */
 /** @import { ProducerOptions } from '@platformatic/kafka' */
 
+const sasl = login && { sasl: { mechanism: /** @type {const} */ ('PLAIN'), ...login } }
+
 /** @type {(role: Role, options: Partial<ProducerOptions<Buffer, Buffer, Buffer, Buffer>>) => Producer} */
 function connect(role, options) {
-  const producer = new Producer({ clientId: role.name, bootstrapBrokers: role.brokers, ...options })
+  const producer = new Producer({ clientId: role.name, bootstrapBrokers: role.brokers, ...sasl, ...options })
   role.cleanups.push(() => producer.close())
   return producer
 }
@@ -33,7 +35,7 @@ function connect(role, options) {
 async function subscribe(role, autocommit) {
   // The instance id lets a restarted consumer join at once, instead of after its old session of a minute.
   const ids = { clientId: role.name, groupId: role.name, groupInstanceId: role.name }
-  const consumer = new Consumer({ bootstrapBrokers: role.brokers, ...ids }).on('error', console.error)
+  const consumer = new Consumer({ bootstrapBrokers: role.brokers, ...sasl, ...ids }).on('error', console.error)
   role.cleanups.push(async () => consumer.close(true))
   const { topics } = role
   const stream = await consumer.consume({ topics, autocommit, mode: 'committed', fallbackMode: 'earliest' })

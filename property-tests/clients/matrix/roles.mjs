@@ -1,6 +1,11 @@
 // Runs the roles of a Node.js client.
 import { setTimeout as sleep } from 'node:timers/promises'
 
+const password = process.env.MATRIX_PASSWORD
+
+/** The credentials, if the cell needs a login. */
+export const login = password === undefined ? undefined : { username: 'matrix', password }
+
 /** A producer, consumer or pipeline, as an argument describes it. */
 export class Role {
   /** @type {(() => Promise<unknown>)[]} Closes the role's clients after a failure. */

@@ -5,6 +5,9 @@ import threading
 import time
 from typing import Callable
 
+# The password of the user `matrix`, if the cell needs a login.
+PASSWORD = os.environ.get("MATRIX_PASSWORD")
+
 
 class Role:
     """A producer, consumer or pipeline, as an argument describes it."""
@@ -21,6 +24,18 @@ class Role:
         text = f"{topic} {partition} {offset} {key.decode()}"
         self.print(f"received {text}")
         return text.encode()
+
+
+def login_arguments() -> dict[str, str]:
+    """Returns the arguments with which kafka-python and aiokafka log in."""
+    if PASSWORD is None:
+        return {}
+    return {
+        "security_protocol": "SASL_PLAINTEXT",
+        "sasl_mechanism": "PLAIN",
+        "sasl_plain_username": "matrix",
+        "sasl_plain_password": PASSWORD,
+    }
 
 
 def new_key() -> bytes:

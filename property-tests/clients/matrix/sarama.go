@@ -33,6 +33,11 @@ func settings() *sarama.Config {
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	// Without a retention, this version commits with OffsetCommit 1, which Kafka 4 has removed.
 	config.Consumer.Offsets.Retention = time.Hour
+	if password := os.Getenv("MATRIX_PASSWORD"); password != "" {
+		config.Net.SASL.Enable = true
+		config.Net.SASL.User = "matrix"
+		config.Net.SASL.Password = password
+	}
 	return config
 }
 
