@@ -346,14 +346,20 @@ let private limits = [
     testCase "a list that fits into the console's limit comes whole, although the broker reads it in pages"
     <| fun () ->
         use broker = new FlaggedBroker([ "--memory-limit"; "256MiB" ])
-        let caller = broker.Connect()
-        caller.Metadata() |> ignore
+        let stream = broker.Open "127.0.0.1"
+        Caller(stream).Metadata() |> ignore
+        use responses = new BinaryReader(stream)
 
-        for number in 1..11_500 do
-            let request =
-                Handlers.GroupRequests.commitRequest $"console-consumer-%05d{number}" "t" [ 0, 0L ]
+        for numbers in List.chunkBySize 500 [ 1..11_500 ] do
+            for number in numbers do
+                let request =
+                    Handlers.GroupRequests.commitRequest $"console-consumer-%05d{number}" "t" [ 0, 0L ]
 
-            caller.Ask<OffsetCommitResponse>(RawClients.frame request 9) |> ignore
+                Caller(stream).Send(RawClients.frame request 9)
+
+            for _ in numbers do
+                responses.ReadBytes(IPAddress.NetworkToHostOrder(responses.ReadInt32()))
+                |> ignore
 
         let listed = Api(broker, []).Get "groups"
         Expect.equal (listed["groups"].AsArray().Count, listed["next"]) (11_500, null) "all groups"
