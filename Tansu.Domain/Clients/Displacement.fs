@@ -7,7 +7,7 @@ type Place<'Item> = {
     Item: 'Item
     /// The names of its holder, from the most general one. All places of a limit have equally many.
     HolderNames: string[]
-    /// Its part of the limit.
+    /// The part of the limit that it takes.
     PlaceWeight: int64
     /// The time since it was opened.
     AgeMs: int64
