@@ -1,3 +1,4 @@
+using Microsoft.FSharp.Collections;
 using Tansu.Broker.Usage;
 using Tansu.Client;
 using Tansu.Domain.Clients;
@@ -31,6 +32,7 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
     private readonly Dictionary<Connection, string[]> _admitted = [];
     private readonly HashSet<Connection> _newcomers = [];
     private readonly HashSet<Connection> _tools = [];
+    private FSharpMap<string, FormerWeight> _former = new([]);
     private Holding<Connection>? _census;
     private long _censusAt;
 
@@ -88,16 +90,18 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
                 }
 
                 // Unauthenticated clients may belong to several teams, and never displace authenticated ones.
+                var all = Census();
                 var found = holder[0] == ConnectionInfo.Anonymous
-                    ? Displacement.find(Census(), holder, sharedNames: 1, growth: 1, needed: 1)
-                    : Displacement.find(Census(), holder[..1], sharedNames: 0, growth: 1, needed: 1);
+                    ? Displacement.find(_former, all, holder, sharedNames: 1, growth: 1, needed: 1)
+                    : Displacement.find(_former, all, holder[..1], sharedNames: 0, growth: 1, needed: 1);
                 if (found.Length == 0)
                 {
                     return connection;
                 }
 
                 displaced = found[0];
-                _admitted.Remove(displaced);
+                _admitted.Remove(displaced, out var loser);
+                _former = _former.Remove(loser![0]).Remove(loser[1]);
             }
 
             _newcomers.Remove(connection);
@@ -170,6 +174,11 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
             var counted = _admitted.Keys.Where(static one => !one.Wire.AwaitsLogin || one.Wire.Age >= MaxLoginTime);
             _census = Displacement.census(counted.Select(PlaceOf).ToArray());
             _censusAt = clock.GetTimestamp();
+            var anonymous = _census.Parts.Value.Where(static one => one.HolderName == ConnectionInfo.Anonymous);
+            foreach (var holding in anonymous.Append(_census))
+            {
+                _former = Displacement.remember(clock.GetUtcNow().ToUnixTimeMilliseconds(), _census, holding, _former);
+            }
         }
 
         return _census;

@@ -1,3 +1,4 @@
+using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Threads;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
@@ -24,6 +25,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
 
     private readonly Lock _lock = new();
     private readonly Dictionary<(string GroupId, string MemberId), ShareSession> _sessions = [];
+    private FSharpMap<string, FormerWeight> _former = new([]);
     private long _weight;
     private long _lastNumber;
 
@@ -153,7 +155,9 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
         }
 
         var all = Displacement.census(_sessions.Values.Select(PlaceOf).ToArray());
-        displaced = Displacement.find(all, [holder], sharedNames: 0, growth, needed);
+        _former = Displacement.remember(clock.GetUtcNow().ToUnixTimeMilliseconds(), all, all, _former);
+        displaced = Displacement.find(_former, all, [holder], sharedNames: 0, growth, needed);
+        _former = displaced is [var loser, ..] ? _former.Remove(loser.Holder) : _former;
         Array.ForEach(displaced, Remove);
         return displaced.Length > 0;
     }

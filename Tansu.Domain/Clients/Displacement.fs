@@ -32,6 +32,10 @@ type Holding<'Item> = {
     Parts: Lazy<Holding<'Item>[]>
 }
 
+/// The greatest weight that a holder has lately had at the limit.
+[<Struct>]
+type FormerWeight = { PeakWeight: int64; PeakAtMs: int64 }
+
 /// Decides whose connections or share sessions give way when a broker has too many (decision 0096).
 [<RequireQualifiedAccess>]
 module Displacement =
@@ -40,6 +44,9 @@ module Displacement =
 
     /// A client that has just started may be silent this long before its next record.
     let private graceMs = 5_000L
+
+    /// A team's restart may take this long.
+    let private restartMs = 600_000L
 
     /// A leaked place is idle at once, whereas one that has long been in use may pause.
     let private isIdle place =
@@ -64,16 +71,32 @@ module Displacement =
     /// The weight that any holder may get, and never loses. A consumer alone needs up to three connections.
     let private shareOf (all: Holding<'Item>) = max 3L (all.Weight / 8L)
 
-    /// Finds the part of a holding that most likely leaks. Of the parts above their share, that is one whose places are
-    /// mostly idle, or else the last one to grow. The largest part may be healthy, so its size counts only at last.
-    let suspect (all: Holding<'Item>) (holding: Holding<'Item>) =
-        let large =
-            holding.Parts.Value |> Array.filter (fun one -> one.Weight > shareOf all)
+    let private formerOf (name: string) (former: Map<string, FormerWeight>) =
+        former.TryFind name |> Option.fold (fun _ one -> one.PeakWeight) 0L
+
+    /// Notes the weights of a holding's large parts, which they may take back after a restart. The caller removes a
+    /// holder that it displaces.
+    let remember (nowMs: int64) (all: Holding<'Item>) (holding: Holding<'Item>) (former: Map<string, FormerWeight>) =
+        let note (former: Map<string, FormerWeight>) one =
+            if one.Weight > shareOf all && one.Weight >= formerOf one.HolderName former then
+                former.Add(one.HolderName, { PeakWeight = one.Weight; PeakAtMs = nowMs })
+            else
+                former
+
+        let recent = former |> Map.filter (fun _ one -> nowMs - one.PeakAtMs < restartMs)
+        Array.fold note recent holding.Parts.Value
+
+    let private suspectAmong (all: Holding<'Item>) (parts: Holding<'Item>[]) =
+        let large = parts |> Array.filter (fun one -> one.Weight > shareOf all)
 
         match large, large |> Array.filter (fun one -> 2L * one.IdleWeight > one.Weight) with
-        | [||], _ -> holding.Parts.Value |> Array.maxBy _.Weight
+        | [||], _ -> parts |> Array.maxBy _.Weight
         | _, [||] -> large |> Array.minBy _.NewestAgeMs
         | _, idle -> idle |> Array.maxBy _.IdleWeight
+
+    /// Finds the part of a holding that most likely leaks. Of the parts above their share, that is one whose places are
+    /// mostly idle, or else the last one to grow. The largest part may be healthy, so its size counts only at last.
+    let suspect (all: Holding<'Item>) (holding: Holding<'Item>) = suspectAmong all holding.Parts.Value
 
     /// Takes the longest idle places and then the newest, until they free enough without exceeding what may be lost.
     let private take needed spare (isAllowed: Place<'Item> -> bool) (victim: Holding<'Item>) =
@@ -94,7 +117,7 @@ module Displacement =
     /// Finds the places that free the weight `needed` for a newcomer, which then holds `growth` more; empty if it must
     /// be rejected. Holders are compared by each of its `names`, apart from the first `sharedNames`, which the loser
     /// must share. The loser stays ahead of the newcomer, so clients that reconnect never take a place back.
-    let find (all: Holding<'Item>) (names: string[]) (sharedNames: int) (growth: int64) (needed: int64) : 'Item[] =
+    let find former (all: Holding<'Item>) (names: string[]) (sharedNames: int) growth needed : 'Item[] =
         let share = shareOf all
 
         let rec search depth (holding: Holding<'Item>) =
@@ -111,11 +134,11 @@ module Displacement =
                 victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)
 
             let ofSuspect () =
-                let victim = suspect all holding
-                let spare = victim.Weight - max share (weight + growth)
+                let others = parts |> Array.filter (fun one -> one.HolderName <> names[depth])
 
-                if weight < share then
-                    take needed spare (fun _ -> true) victim
+                if weight < max share (formerOf names[depth] former) && others.Length > 0 then
+                    let victim = suspectAmong all others
+                    take needed (victim.Weight - max share (weight + growth)) (fun _ -> true) victim
                 else
                     None
 

@@ -25,18 +25,20 @@ let private busy holder count =
     List.replicate count (place holder 2000L 0L)
 
 /// Lets a holder try to open 100 places. Returns the holders of those that give way, with their numbers.
-let private losers (newcomer: Place<string>) (sharedNames: int) (places: Place<string> list) =
+let private losersAfter former (newcomer: Place<string>) (sharedNames: int) (places: Place<string> list) =
     let held = ResizeArray places
 
     [
         for _ in 1..100 do
             let all = Displacement.census (held.ToArray())
 
-            for holder in Displacement.find all newcomer.HolderNames sharedNames 1L 1L do
+            for holder in Displacement.find former all newcomer.HolderNames sharedNames 1L 1L do
                 held[held.FindIndex(fun one -> one.Item = holder)] <- newcomer
                 holder
     ]
     |> List.countBy id
+
+let private losers = losersAfter Map.empty
 
 let private losersTo holder = losers (place holder 0L 0L) 0
 
@@ -71,6 +73,20 @@ let tests =
             Expect.isEmpty (losersTo "ads" places) "taken back"
             Expect.equal (suspectOf places) "ads" "the cause")
 
+        testCase "a team that restarts beside a busy leak gets its places back, for ten minutes" (fun () ->
+            let remember nowMs places former =
+                let all = Displacement.census (Array.ofList places)
+                Displacement.remember nowMs all all former
+
+            for before, restartMs, regained in [ 20, 599_000L, 20; 45, 1000L, 32; 20, 600_000L, 8 ] do
+                let former =
+                    Map.empty
+                    |> remember 0L (steady "shop" before 1000L @ busy "ads" (64 - before))
+                    |> remember restartMs (busy "ads" 64)
+
+                let lost = losersAfter former (place "shop" 0L 0L) 0 (busy "ads" 64)
+                Expect.equal lost [ "ads", regained ] $"with {before} places {restartMs} ms ago")
+
         testCase "a leak takes only an eighth from a team that uses all places" (fun () ->
             Expect.equal (losersTo "ads" (steady "shop" 64 1000L)) [ "shop", 8 ] "lost")
 
@@ -98,6 +114,6 @@ let tests =
 
         testCase "a heavy newcomer displaces several places, or none" (fun () ->
             let all = Displacement.census (Array.ofList (busy "ads" 64))
-            Expect.hasLength (Displacement.find all [| "shop" |] 0 20L 15L) 15 "as many as it needs"
-            Expect.isEmpty (Displacement.find all [| "shop" |] 0 40L 40L) "it would overtake the loser")
+            Expect.hasLength (Displacement.find Map.empty all [| "shop" |] 0 20L 15L) 15 "as many as it needs"
+            Expect.isEmpty (Displacement.find Map.empty all [| "shop" |] 0 40L 40L) "it would overtake the loser")
     ]
