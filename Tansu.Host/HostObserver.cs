@@ -72,8 +72,9 @@ internal sealed class HostObserver(
     public override void OnServing(BrokerCore broker, ApiTable apis)
     {
         var (charts, bound) = (WebWiring.ChartsOf(broker, apis), broker.Settings.Listeners);
-        var hugeArrays = HugeArrays.Watch(heapBytes, broker.Cluster.Cache.SuspendRetaining);
-        _running = [_surveys.Sampler.Start(broker.TimeProvider), charts, hugeArrays];
+        var limitBytes = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+        broker.Cluster.Cache.MeasureHeap = () => Heap.Measure(limitBytes);
+        _running = [_surveys.Sampler.Start(broker.TimeProvider), charts, Heap.Watch(broker.Cluster.Cache.GiveWay)];
         _surveys.Surveyor.Start();
         charts.Start();
         var console = broker.Settings.Get(BrokerFlags.WebConsole) && port is not null

@@ -62,7 +62,6 @@ public sealed class RequestArrays(long maxUnusedBytes)
             return ArrayPool<byte>.Shared.Rent(length);
         }
 
-        HugeArrays.Announce(length);
         var rounded = (int)Rounded(length);
         lock (_lock)
         {
@@ -72,7 +71,7 @@ public sealed class RequestArrays(long maxUnusedBytes)
             }
         }
 
-        return GC.AllocateUninitializedArray<byte>(rounded);
+        return Heap.Allocate(rounded);
     }
 
     /// <summary>Gives an array back. Its last user calls this once.</summary>

@@ -59,7 +59,7 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
         for (var index = 0; index < loaded.Length; index++)
         {
             var length = chunks[index].Length;
-            var bytes = memory?.Take(length) ?? GC.AllocateUninitializedArray<byte>(length);
+            var bytes = memory?.Take(length) ?? Heap.Allocate(length);
 
             // Check cached chunks too: the new segment will be their only copy. The store may have an intact one.
             var isCached = reader.TryCopy(chunks[index], bytes.Span, out var isRecent)

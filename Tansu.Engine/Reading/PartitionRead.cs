@@ -106,7 +106,9 @@ public sealed class PartitionRead(RecordsReader reader, Partition state, long of
     /// <param name="bytes">Verified batches: the whole chunk, a slice from the next offset on, or none.</param>
     /// <param name="responseBytes">The space that is left in the response.</param>
     /// <param name="atLeastOneBatch">Whether the first batch may exceed the limits.</param>
-    internal int Append(Chunk chunk, ReadOnlyMemory<byte> bytes, int responseBytes, bool atLeastOneBatch)
+    /// <param name="copies">Provides the memory for a copy of the batches; null refers to the given bytes.</param>
+    internal int Append(
+        Chunk chunk, ReadOnlyMemory<byte> bytes, int responseBytes, bool atLeastOneBatch, RecordLease? copies)
     {
         var (start, end) = Cut(chunk, bytes, Math.Min(LeftBytes, responseBytes), atLeastOneBatch);
         if (start == end)
@@ -120,7 +122,15 @@ public sealed class PartitionRead(RecordsReader reader, Partition state, long of
             Array.Resize(ref _slices, Math.Max(4, _count * 2));
         }
 
-        _slices[_count++] = bytes[start..end];
+        var slice = bytes[start..end];
+        if (copies is not null)
+        {
+            var copy = copies.Allocate(slice.Length);
+            slice.CopyTo(copy);
+            slice = copy;
+        }
+
+        _slices[_count++] = slice;
         LeftBytes = Math.Max(0, LeftBytes - (end - start));
         Offset = end == chunk.Length ? chunk.LastOffset + 1 : new RecordBatches(bytes[start..end]).EndOffset();
         IsDone = Offset <= chunk.LastOffset || LeftBytes == 0;

@@ -27,6 +27,12 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
     private ReadPriority _priority;
     private long _recoveredBytes;
 
+    /// <summary>
+    /// Protects records that the cache retains for merging, until the response has copied them. Their memory could not
+    /// give way to other uses while a slow client reads it.
+    /// </summary>
+    private RecordLease? _retained;
+
     /// <summary>Ends the waits for shared requests. The response then has the records that have arrived.</summary>
     public CancellationToken Deadline { get; init; }
 
@@ -54,6 +60,18 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
     /// <param name="cancellationToken">Abandons the read, unless the store already writes to its memory.</param>
     public async ValueTask RunAsync(CancellationToken cancellationToken)
     {
+        try
+        {
+            await ReadAsync(cancellationToken);
+        }
+        finally
+        {
+            _retained?.Dispose();
+        }
+    }
+
+    private async ValueTask ReadAsync(CancellationToken cancellationToken)
+    {
         cancellationToken.ThrowIfCancellationRequested();
         var first = 0;
         while (first < reads.Count && TryServeFromCache(reads[first]))
@@ -66,6 +84,7 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
             return;
         }
 
+        _retained?.Clear();
         var rest = limits with
         {
             MaxBytes = limits.MaxBytes - ResponseBytes,
@@ -115,17 +134,24 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
             index < chunks.Count && chunks[index].BaseOffset < read.EndOffset && !read.IsDone && !IsFull;
             index++)
         {
-            var bytes = read.Reader.Cached(chunks[index], lease);
+            var isRetained = read.Reader.IsRetained(chunks[index]);
+            var bytes = read.Reader.Cached(chunks[index], LeaseFor(isRetained));
             if (bytes.IsEmpty)
             {
                 return false;
             }
 
-            ResponseBytes += read.Append(chunks[index], bytes, limits.MaxBytes - ResponseBytes, NeedsBatch);
+            Append(read, chunks[index], bytes, isRetained);
         }
 
         return true;
     }
+
+    private RecordLease LeaseFor(bool isRetained) => isRetained ? _retained ??= new RecordLease() : lease;
+
+    private void Append(PartitionRead read, Chunk chunk, ReadOnlyMemory<byte> bytes, bool isRetained) =>
+        ResponseBytes +=
+            read.Append(chunk, bytes, limits.MaxBytes - ResponseBytes, NeedsBatch, isRetained ? lease : null);
 
     /// <summary>Lists the partitions' chunks. Reads index pages concurrently, but only enough for the plan.</summary>
     private async ValueTask ListAsync(int first, ReadLimits rest, CancellationToken cancellationToken)
@@ -196,7 +222,8 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
         foreach (var piece in plan.Pieces.Where(static piece => piece.IsInMemory))
         {
             var reader = ReaderOf(piece);
-            piece.Records = reader.Cached(piece.Chunk, lease);
+            piece.IsRetained = reader.IsRetained(piece.Chunk);
+            piece.Records = reader.Cached(piece.Chunk, LeaseFor(piece.IsRetained));
             if (piece.Records.IsEmpty)
             {
                 var shared = Buffer.Acquire(piece.BytesIn(reader.Shard));
@@ -398,7 +425,7 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
             return;
         }
 
-        ResponseBytes += read.Append(chunk, piece.Records, limits.MaxBytes - ResponseBytes, NeedsBatch);
+        Append(read, chunk, piece.Records, piece.IsRetained);
         if (read.Offset > chunk.LastOffset && IsRemote)
         {
             Buffer.MarkRead(read.Reader.Key(chunk, CacheKey.Whole), chunk.Position + chunk.Length);

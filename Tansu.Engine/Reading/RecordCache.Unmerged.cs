@@ -1,3 +1,4 @@
+using Tansu.Adapters.Memory;
 using Tansu.Codec.Platform;
 
 namespace Tansu.Engine.Reading;
@@ -12,8 +13,11 @@ public sealed partial class RecordCache
     /// <summary>Spare memory stays for this many sweeps, which span a busy maintenance run.</summary>
     private const int MaxSpareSweeps = 30;
 
-    /// <summary>A suspension lasts for this many sweeps, so that it also covers the merging of huge records.</summary>
-    private const int SuspendedSweeps = 120;
+    /// <summary>One part in this many of the heap stays free, for the collector and for small objects.</summary>
+    private const int FreeHeapDivisor = 4;
+
+    /// <summary>A new array counts this many times, since a huge record has several copies at a time.</summary>
+    private const int CopiesPerArray = 3;
 
     /// <summary>The regions that have left the ring because of their unmerged records, the oldest first.</summary>
     private readonly List<Region> _retained = [];
@@ -23,10 +27,16 @@ public sealed partial class RecordCache
     private long _retainedBytes;
     private int _retainedBlocks;
     private long _sweeps;
-    private long _suspendedUntilSweep;
+
+    /// <summary>The released arrays that the heap still counts, and the full collections before them.</summary>
+    private long _garbageBytes;
+    private int _fullCollections;
 
     /// <summary>Returns the most bytes of retained regions and spare memory; null retains nothing.</summary>
     public Func<long>? RetainedLimit { get; init; }
+
+    /// <summary>Measures the heap, whose headroom lowers that limit; null for a heap without a limit.</summary>
+    public Func<HeapUsage>? MeasureHeap { get; set; }
 
     /// <summary>The bytes of the regions that are retained beyond the capacity.</summary>
     public long RetainedBytes => Volatile.Read(ref _retainedBytes);
@@ -34,16 +44,34 @@ public sealed partial class RecordCache
     /// <summary>Called when a region is added. Must not block or throw.</summary>
     internal Action? OnGrown { get; set; }
 
-    private long RetainedLimitBytes => _sweeps < _suspendedUntilSweep ? 0 : Math.Max(0, RetainedLimit?.Invoke() ?? 0);
+    private long SpareBytes => _spares.Count * (long)_regionBytes;
 
-    /// <summary>Gives the memory beyond the capacity back to the heap at once, and retains none for a while.</summary>
-    public void SuspendRetaining()
+    /// <summary>Releases memory beyond the capacity, as far as a new array of this length needs it.</summary>
+    public void GiveWay(long arrayBytes)
     {
+        if (RetainedLimit is not null)
+        {
+            lock (_lock)
+            {
+                if (_retained.Count + _spares.Count > 0)
+                {
+                    Shrink(MeasureLimit(arrayBytes * CopiesPerArray), unused: null);
+                }
+            }
+        }
+    }
+
+    /// <summary>Whether a block is in a retained region, which readers should lease only to copy from it.</summary>
+    internal bool IsRetained(CacheKey key)
+    {
+        if (RetainedBytes == 0)
+        {
+            return false;
+        }
+
         lock (_lock)
         {
-            _suspendedUntilSweep = _sweeps + SuspendedSweeps;
-            ReleaseRetained([]);
-            DropSpares();
+            return _blocks.TryGetValue(key, out var block) && block.Region.IsRetained;
         }
     }
 
@@ -84,11 +112,15 @@ public sealed partial class RecordCache
         lock (_lock)
         {
             merged.ForEach(region => region.IsUnmerged &= region.UsedInSweep >= previous);
-            ReleaseRetained(unused);
-            while (_spares.Count > 0 && (previous - _spares[0].UsedInSweep >= MaxSpareSweeps || HasTooManySpares()))
+            foreach (var region in _retained.FindAll(static region => region is { IsUnmerged: false, Leases: 0 }))
             {
-                unused.Add(_spares[0]);
-                _spares.RemoveAt(0);
+                ReleaseRetained(region, unused);
+            }
+
+            Shrink(MeasureLimit(), unused);
+            while (_spares.Count > 0 && previous - _spares[0].UsedInSweep >= MaxSpareSweeps)
+            {
+                DropOldestSpare(unused);
             }
 
             hasMore = _retained.Count + _spares.Count > 0;
@@ -102,7 +134,14 @@ public sealed partial class RecordCache
     /// <summary>Retains the region that leaves the ring, if it has unmerged records and fits.</summary>
     private bool TryRetain(Region oldest)
     {
-        if (!oldest.IsUnmerged || _retainedBytes + oldest.Bytes.Length > RetainedLimitBytes)
+        if (!oldest.IsUnmerged || _retainedBytes + oldest.Bytes.Length > MeasureLimit())
+        {
+            return false;
+        }
+
+        // A region cannot give way while a slow consumer's response refers to it.
+        if (oldest.Leases > 0
+            && _retained.Sum(static region => region.Leases > 0 ? region.Bytes.Length : 0L) >= capacityBytes / 2)
         {
             return false;
         }
@@ -116,34 +155,57 @@ public sealed partial class RecordCache
         return true;
     }
 
-    /// <summary>Evicts the merged regions, and the newest others above the limit, unless they are being read.</summary>
-    /// <param name="unused">Receives those whose size is of no use for a new region.</param>
-    private void ReleaseRetained(List<Region> unused)
+    /// <summary>The most bytes of retained regions and spare memory, if others are about to allocate some.</summary>
+    private long MeasureLimit(long neededBytes = 0)
     {
-        foreach (var region in _retained.FindAll(static region => !region.IsUnmerged))
+        var limitBytes = RetainedLimit?.Invoke() ?? 0;
+        if (limitBytes > 0 && MeasureHeap?.Invoke() is { } heap)
         {
-            ReleaseUnlessRead(region);
-        }
-
-        for (var index = _retained.Count - 1; index >= 0 && _retainedBytes > RetainedLimitBytes; index--)
-        {
-            ReleaseUnlessRead(_retained[index]);
-        }
-
-        void ReleaseUnlessRead(Region region)
-        {
-            if (region.Leases == 0)
+            if (heap.FullCollections != _fullCollections)
             {
-                _retained.Remove(region);
-                _retainedBytes -= region.Bytes.Length;
-                _retainedBlocks -= region.Keys.Count;
-                Evict(region);
-                Spare(region);
-                if (region.Bytes.Length != _regionBytes)
-                {
-                    unused.Add(region);
-                }
+                _fullCollections = heap.FullCollections;
+                _garbageBytes = 0;
             }
+
+            var otherBytes = heap.UsedBytes - _retainedBytes - SpareBytes - _garbageBytes + neededBytes;
+            limitBytes = Math.Min(limitBytes, heap.LimitBytes - (heap.LimitBytes / FreeHeapDivisor) - otherBytes);
         }
+
+        return Math.Max(0, limitBytes);
+    }
+
+    /// <summary>Releases the newest retained regions and the spare memory above a limit.</summary>
+    /// <param name="limitBytes">The result of <see cref="MeasureLimit"/>.</param>
+    /// <param name="unused">Receives the regions whose memory has become garbage.</param>
+    private void Shrink(long limitBytes, List<Region>? unused)
+    {
+        while (_retainedBytes > limitBytes)
+        {
+            ReleaseRetained(_retained[^1], unused);
+        }
+
+        while (_spares.Count > 0 && _leasedBytes + _retainedBytes + SpareBytes > (capacityBytes / 2) + limitBytes)
+        {
+            DropOldestSpare(unused);
+        }
+    }
+
+    private void ReleaseRetained(Region region, List<Region>? unused)
+    {
+        _retained.Remove(region);
+        _retainedBytes -= region.Bytes.Length;
+        _retainedBlocks -= region.Keys.Count;
+        Evict(region);
+        if (region.Leases == 0 && region.Bytes.Length != _regionBytes)
+        {
+            unused?.Add(region);
+        }
+    }
+
+    private void DropOldestSpare(List<Region>? unused)
+    {
+        unused?.Add(_spares[0]);
+        _spares.RemoveAt(0);
+        _garbageBytes += _regionBytes;
     }
 }

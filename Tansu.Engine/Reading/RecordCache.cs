@@ -36,7 +36,7 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
     /// <summary>Evicted regions that nobody reads any more, the oldest first. New regions take their memory.</summary>
     private readonly List<Region> _spares = [];
 
-    /// <summary>Bytes of evicted regions that are still being read; at most half of the capacity.</summary>
+    /// <summary>Bytes of evicted regions that are still being read. The ring adds up to half of the capacity.</summary>
     private long _leasedBytes;
     private Region? _newest;
     private long _bytes;
@@ -190,7 +190,7 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
                 {
                     _leasedBytes -= region.Bytes.Length;
                     Spare(region);
-                    DropSpares();
+                    Shrink(MeasureLimit(), unused: null);
                 }
             }
         }
@@ -252,6 +252,7 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
 
         try
         {
+            Shrink(MeasureLimit(length), unused: null);
             var memory = GC.AllocateUninitializedArray<byte>(length);
             SystemPages.PreferLargePages(memory);
             return memory;
@@ -267,7 +268,9 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
         _regions.Enqueue(region);
         _bytes += region.Bytes.Length;
         Invariant.Require(_bytes <= capacityBytes, "the cache keeps within its capacity");
-        DropSpares();
+
+        // Only now, when the new region has taken the spare memory that it needs.
+        Shrink(MeasureLimit(), unused: null);
     }
 
     /// <summary>
@@ -291,14 +294,6 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
             _regions.Dequeue();
             _bytes -= oldest.Bytes.Length;
             Evict(oldest);
-            if (oldest.Leases > 0)
-            {
-                _leasedBytes += oldest.Bytes.Length;
-            }
-            else
-            {
-                Spare(oldest);
-            }
         }
 
         return true;
@@ -312,21 +307,11 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
         {
             _spares.Add(new Region(region.Bytes, isRing: true) { UsedInSweep = _sweeps });
         }
-    }
-
-    /// <summary>
-    /// Frees spare memory that exceeds the limit. Call this only after a new region has taken what it needs.
-    /// </summary>
-    private void DropSpares()
-    {
-        while (_spares.Count > 0 && HasTooManySpares())
+        else if (region.IsRing)
         {
-            _spares.RemoveAt(0);
+            _garbageBytes += region.Bytes.Length;
         }
     }
-
-    private bool HasTooManySpares() =>
-        _leasedBytes + _retainedBytes + (_spares.Count * (long)_regionBytes) > (capacityBytes / 2) + RetainedLimitBytes;
 
     private void Evict(Region region)
     {
@@ -344,6 +329,15 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
         if (region == _newestOfSources)
         {
             _newestOfSources = null;
+        }
+
+        if (region.Leases > 0)
+        {
+            _leasedBytes += region.Bytes.Length;
+        }
+        else
+        {
+            Spare(region);
         }
     }
 

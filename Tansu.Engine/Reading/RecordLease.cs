@@ -21,12 +21,15 @@ public sealed class RecordLease : IDisposable
         new(static () => new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 5));
 
     private readonly Lock _lock = new();
+
+    /// <summary>Guards the regions. It is taken inside the cache's lock, which an allocation takes too.</summary>
+    private readonly Lock _regionsLock = new();
     private List<RecordCache.Region>? _regions;
     private List<byte[]>? _arrays;
     private RecordCache? _cache;
     private Memory<byte> _unused;
     private int _largeBytes;
-    private bool _isDisposed;
+    private volatile bool _isDisposed;
     private volatile bool _isAbandoned;
 
     /// <summary>The memory of the records that only this lease refers to.</summary>
@@ -53,10 +56,14 @@ public sealed class RecordLease : IDisposable
     public void Clear()
     {
         List<RecordCache.Region>? regions;
-        lock (_lock)
+        lock (_regionsLock)
         {
             regions = _regions;
             _regions = null;
+        }
+
+        lock (_lock)
+        {
             if (!_isAbandoned)
             {
                 _arrays?.ForEach(Arrays.Return);
@@ -136,7 +143,7 @@ public sealed class RecordLease : IDisposable
     /// <summary>Adds a region, once, unless the lease was disposed. Called by the cache, under its lock.</summary>
     internal void Take(RecordCache cache, RecordCache.Region region)
     {
-        lock (_lock)
+        lock (_regionsLock)
         {
             if (_isDisposed)
             {

@@ -283,6 +283,9 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// <summary>The key of a position in a chunk's entry or object.</summary>
     internal CacheKey Key(Chunk chunk, int position) => CacheKey.Of(shard, chunk, position);
 
+    /// <inheritdoc cref="RecordCache.IsRetained"/>
+    internal bool IsRetained(Chunk chunk) => cache.IsRetained(Key(chunk, CacheKey.Whole));
+
     /// <summary>A chunk's bytes from the record cache, with offsets set; empty if they are not there.</summary>
     internal ReadOnlyMemory<byte> Cached(Chunk chunk, RecordLease lease)
     {

@@ -13,6 +13,7 @@ let tests =
         testSequenced Hostile.tests
         LargeStates.tests
         JobQueue.heavy LargeRecords.tests
+        JobQueue.heavy FullBudgets.tests
         Stopping.tests
         JobQueue.heavy Rollout.tests
         ClientMatrix.tests

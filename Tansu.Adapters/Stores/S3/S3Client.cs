@@ -155,8 +155,7 @@ internal sealed class S3Client : IAsyncDisposable
         {
             using var reply = await BeginGetAsync(key, position, bytes, token).ConfigureAwait(false);
             _transport.ExpectDownload(reply.ContentLength);
-            HugeArrays.Announce(reply.ContentLength);
-            var content = GC.AllocateUninitializedArray<byte>(checked((int)reply.ContentLength));
+            var content = Heap.Allocate(checked((int)reply.ContentLength));
             await reply.Content.ReadExactlyAsync(content, token).ConfigureAwait(false);
             return (S3Content?)new S3Content(content, reply.Length, reply.ETag, reply.LastModified);
         }, cancellationToken);
@@ -188,7 +187,7 @@ internal sealed class S3Client : IAsyncDisposable
 
     /// <summary>Waits for the beginning of a reply. Twins race only so far, and so need no buffers.</summary>
     private Task<ObjectReply> BeginGetAsync(string key, long position, long bytes, CancellationToken token) =>
-        _hedger is null
+        _hedger is null || BackgroundTraffic.IsWorthWaiting(bytes)
             ? _server.GetAsync(key, position, bytes, token)
             : _hedger.ReadAsync(
                 bytes < long.MaxValue ? bytes : 0, own => _server.GetAsync(key, position, bytes, own), token);

@@ -100,6 +100,9 @@ internal sealed class ReadPiece(int partition, Chunk chunk)
     /// <summary>Whether the piece needs no request.</summary>
     public bool IsInMemory { get; set; }
 
+    /// <summary>Whether the records are in a region that the cache retains for merging.</summary>
+    public bool IsRetained { get; set; }
+
     /// <summary>The verified batches; empty if there are none.</summary>
     public ReadOnlyMemory<byte> Records { get; set; }
 

@@ -6,6 +6,7 @@ open System.Collections.Generic
 open System.Threading
 open System.Threading.Tasks
 open Expecto
+open Tansu.Adapters.Memory
 open Tansu.Adapters.Stores
 open Tansu.Domain
 open Tansu.Engine.Compaction
@@ -38,6 +39,13 @@ type private Retainer(limitBytes: int64) =
 
     member _.Limit
         with set bytes = limit <- bytes
+
+    /// The memory of all other uses of a heap of 40,000 bytes.
+    member val OtherBytes = 0L with get, set
+
+    /// Makes the cache follow that heap, which never collects an array.
+    member this.FollowHeap() =
+        cache.MeasureHeap <- fun () -> HeapUsage(40_000L, this.OtherBytes + 1000L * int64 arrays.Count, 0)
 
     member _.Write(numbers: int seq, ?length: int) =
         for number in numbers do
@@ -155,23 +163,69 @@ let private retaining =
             Expect.equal one.Arrays 20 "arrays"
             Expect.isFalse (one.Sweep 15) "spare memory at the end")
 
-        testCase "gives its memory to huge records at once, and retains again later" (fun () ->
+        testCase "leaves a quarter of the heap free, whatever else uses it" (fun () ->
             let one = Retainer 100_000L
+            one.FollowHeap()
+            one.Write [ 1..50 ]
+            Expect.equal one.Cached ([ 1..26 ] @ [ 47..50 ]) "in an empty heap"
+            one.OtherBytes <- 10_000L
+            one.Sweep 5 |> ignore
+            Expect.equal one.Cached ([ 1..16 ] @ [ 47..50 ]) "beside connections, although its garbage remains"
+            one.OtherBytes <- 0L
+            one.Write [ 51..70 ]
+            Expect.equal one.Cached ([ 1..16 ] @ [ 47..56 ] @ [ 67..70 ]) "when those are closed")
+
+        testCase "gives way before an array is allocated, with memory for its copies" (fun () ->
+            let one = Retainer 100_000L
+            one.FollowHeap()
             one.Write [ 1..20 ]
+            one.Cache.GiveWay 3000L
+            Expect.equal one.Cached [ 1..20 ] "if the array fits"
+            one.Cache.GiveWay 5000L
+            Expect.equal one.Cached ([ 1..11 ] @ [ 17..20 ]) "for a large array"
+            one.Cache.GiveWay 10_000L
+            Expect.equal (one.Cached, one.Cache.RetainedBytes) ([ 17..20 ], 0L) "for a huge array")
 
-            do
-                use _ =
-                    Tansu.Adapters.Memory.HugeArrays.Watch(0L, fun () -> one.Cache.SuspendRetaining())
+        testCase "hears of the arrays of requests" (fun () ->
+            let lengths = Collections.Concurrent.ConcurrentBag<int64>()
+            use _ = Heap.Watch(fun length -> lengths.Add length)
+            let array = RequestArrays(0L).Rent 900_000
+            Expect.contains lengths array.LongLength "the lengths")
 
-                Tansu.Adapters.Memory.RequestArrays(0L).Rent 17_000_000 |> ignore
+        testCase "retains few regions that slow consumers are reading" (fun () ->
+            let one = Retainer 100_000L
+            use lease = new RecordLease()
 
-            Expect.equal (one.Cached, one.Cache.RetainedBytes) ([ 17..20 ], 0L) "at once"
-            one.Write [ 21..40 ]
-            Expect.equal one.Cached [ 37..40 ] "while suspended"
-            one.Merge [ 1..40 ]
-            one.Sweep 120 |> ignore
-            one.Write [ 41..60 ]
-            Expect.equal one.Cached [ 41..60 ] "later")
+            for number in 1..20 do
+                one.Write [ number ]
+                one.Cache.TryGet(keyOf number, lease) |> ignore
+
+            Expect.equal one.Cache.RetainedBytes 2000L "half of the capacity")
+
+        testCaseTask "gives consumers copies of retained records" (fun () ->
+            task {
+                let! one = openWith options 0L (MemorySpace())
+                do! appendLarge one (partition 0) 500
+                let retainer = Retainer 100_000L
+                let reader = RecordsReader(0, one.log, one.blobs, retainer.Cache, 0)
+                let state = Shard.partition (partition 0) one.replica.Current.State
+                let chunk, expected = state.Chunks[0], (readAll one (partition 0)).Result
+
+                do
+                    use writing = new RecordLease()
+                    let block = retainer.Cache.ReserveSource(1000, writing).Value
+                    expected.CopyTo(block.Memory.Slice chunk.Position)
+                    retainer.Cache.Publish(keyOf 1, block)
+
+                retainer.Write [ 2..10 ]
+                use lease = new RecordLease()
+                let! bytes = reader.ReadChunkAsync(chunk, lease, CancellationToken.None)
+                retainer.Merge [ 1..10 ]
+                retainer.Sweep 2 |> ignore
+                Expect.equal (retainer.Cache.Hits, retainer.Cache.RetainedBytes) (1L, 0L) "hits, and retained bytes"
+                retainer.Write [ 11..30 ]
+                Expect.equal (bytes.ToArray()) expected "the records"
+            })
 
         testCase "releases records that are never merged" (fun () ->
             let one = Retainer 100_000L
