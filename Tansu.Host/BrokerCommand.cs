@@ -5,6 +5,7 @@ using Tansu.Broker.Memory;
 using Tansu.Broker.Network;
 using Tansu.Broker.Runtime;
 using Tansu.Broker.Settings;
+using Tansu.Codec;
 using Tansu.Codec.Platform;
 using Tansu.CommandLine;
 using Tansu.Host.Health;
@@ -67,7 +68,9 @@ public static class BrokerCommand
         var tasks = new StartupTasks(StartupTasks.ReadFile(options), kafka);
         var limitBytes = MemoryLimit.OfProcess(options.Get(BrokerFlags.MemoryLimit));
         var heapBytes = MemoryLimit.Apply(
-            options.Get(BrokerFlags.MemoryLimit) ?? 0, options.Get(BrokerFlags.CompactionMemory) ?? -1);
+            options.Get(BrokerFlags.MemoryLimit) ?? 0,
+            options.Get(BrokerFlags.CompactionMemory) ?? -1,
+            hasStore: StoreKinds.Of(options.Get(BrokerFlags.StorageEngine)) == StoreKind.Memory);
         using var outOfMemory = new OutOfMemoryExit(heapBytes);
         var memory = MemoryPlan.For(options, heapBytes, Environment.ProcessorCount);
         var hosts = options.Listeners

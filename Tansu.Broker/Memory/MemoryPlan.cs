@@ -150,8 +150,11 @@ internal sealed record MemoryPlan
         // Records in transit get what the others leave. Clients then wait, but nothing is rejected.
         var cacheDivisor = isObjectStore ? 8 : 20;
         var transitShare = (1.0 / cacheDivisor) + (1.0 / 8 / copies) + (1.0 / 4) + (1.0 / 8);
-        var transitBytes = Math.Min(
-            heapBytes - storeBytes, (long)((heapBytes + CertainReserveBytes(heapBytes) - fixedBytes) / transitShare));
+        var leftBytes = heapBytes + CertainReserveBytes(heapBytes) - fixedBytes;
+
+        // A full store in memory still takes snapshots, which together have about half the size of the state.
+        leftBytes -= storeBytes > 0 ? Math.Min(leftBytes, stateBytes) / 2 : 0;
+        var transitBytes = Math.Min(heapBytes - storeBytes, (long)(leftBytes / transitShare));
         var cacheBytes = Math.Min(64 * MiB * scale, transitBytes / cacheDivisor);
         var readAheadBytes = Math.Min(256 * MiB, transitBytes / 8 / copies);
         var largeRequestBytes = Math.Min(512 * MiB, transitBytes / 4);

@@ -28,14 +28,17 @@ internal static class MemoryLimit
     /// The memory of the process (<c>--memory-limit</c>); 0 for the container's or the machine's memory.
     /// </param>
     /// <param name="compactionBytes">The memory of compaction (<c>--compaction-memory</c>); -1 for the default.</param>
+    /// <param name="hasStore">Whether the heap holds the store (<c>memory://</c>).</param>
     /// <returns>The bytes of the heap that budgets may share out.</returns>
-    public static long Apply(long limitBytes, long compactionBytes)
+    public static long Apply(long limitBytes, long compactionBytes, bool hasStore)
     {
         var available = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
         var processBytes = limitBytes > 0 ? limitBytes : Found(available);
         var heapBytes = Math.Min(HeapBytes(processBytes, compactionBytes), available);
+        hasStore &= compactionBytes <= MemoryPlan.UsualCompactionBytes;
+
         // The documentation of .NET names this way to change the limit. It also works in a native program.
-        AppContext.SetData("GCHeapHardLimit", (ulong)HardLimitBytes(processBytes, heapBytes, available));
+        AppContext.SetData("GCHeapHardLimit", (ulong)HardLimitBytes(processBytes, heapBytes, available, hasStore));
         GC.RefreshMemoryLimit();
         return heapBytes;
     }
@@ -49,8 +52,13 @@ internal static class MemoryLimit
             limitBytes / 2, MostOutsideHeapBytes + Math.Max(0, compactionBytes - MemoryPlan.UsualCompactionBytes));
 
     /// <summary>The size at which the heap runs out of memory, with the collector's reserve.</summary>
-    internal static long HardLimitBytes(long processBytes, long heapBytes, long availableBytes) =>
-        Math.Min(heapBytes + Math.Min(MostReserveBytes, processBytes / 8), availableBytes);
+    internal static long HardLimitBytes(long processBytes, long heapBytes, long availableBytes, bool hasStore)
+    {
+        // A store in memory fills its budget and adds snapshots, but needs little outside of the heap.
+        var leastBytes = hasStore ? (long)(processBytes * RuntimesShare) : 0;
+        var limitBytes = Math.Max(leastBytes, heapBytes + Math.Min(MostReserveBytes, processBytes / 8));
+        return Math.Min(limitBytes, availableBytes);
+    }
 
     /// <summary>The lower of the flag and the available memory. Call it before <see cref="Apply"/>.</summary>
     public static long OfProcess(long? flagBytes) =>

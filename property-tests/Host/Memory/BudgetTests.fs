@@ -37,7 +37,7 @@ let private fits (store: string) (standby: string option) (hasTables: bool) =
             let heapBytes = min (MemoryLimit.HeapBytes(containerBytes, -1L)) availableBytes
 
             let limitBytes =
-                MemoryLimit.HardLimitBytes(containerBytes, heapBytes, availableBytes)
+                MemoryLimit.HardLimitBytes(containerBytes, heapBytes, availableBytes, (store = "memory://"))
 
             for cores in [ 1; 64 ] do
                 let plan = MemoryPlan.For(options, heapBytes, cores)
@@ -104,6 +104,23 @@ let tests =
                 ] do
                 let plan = MemoryPlan.For(optionsOf arguments, heapMiB * mebi, 2)
                 Expect.equal (plan.UnmergedBytes / mebi, plan.MergeJobs) expected $"{arguments} with {heapMiB} MiB"
+
+        testCase "leave memory for the snapshots and the garbage of a full store in memory"
+        <| fun () ->
+            for containerBytes in [ 256L * mebi; 384L * mebi; 512L * mebi; 1024L * mebi ] do
+                let availableBytes = containerBytes / 4L * 3L
+                let heapBytes = min (MemoryLimit.HeapBytes(containerBytes, -1L)) availableBytes
+                let plan = MemoryPlan.For(optionsOf [ "--storage-engine=memory://" ], heapBytes)
+
+                let storeBytes =
+                    plan.MemoryStoreBytes
+                    + Tansu.Adapters.Stores.MemoryStore.SpareStateBytesOf plan.MemoryStoreBytes
+
+                let freeBytes =
+                    MemoryLimit.HardLimitBytes(containerBytes, heapBytes, availableBytes, true)
+                    - (storeBytes + plan.LargeRequestBytes + plan.FetchBytes + plan.CacheBytes)
+
+                Expect.isGreaterThan freeBytes (plan.StateBytes / 2L + 32L * mebi) $"{containerBytes / mebi} MiB"
 
         testCase "that reject do not shrink for tables or a store in memory"
         <| fun () ->
