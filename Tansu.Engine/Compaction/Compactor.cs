@@ -61,13 +61,13 @@ public sealed class Compactor
 
         Span<byte> writer = stackalloc byte[16];
         options.Random.NextBytes(writer);
-        var claim = new CompactionClaim(replica, BitConverter.ToInt64(writer), options);
+        _tally = new CommitTally(options);
+        var claim = new CompactionClaim(replica, BitConverter.ToInt64(writer), _tally, options);
         var names = new SegmentNames(log.Name, new Guid(writer), () => replica.Current, options.TimeProvider);
         var memory = options.MergeMemory ?? new MergeMemory(options.MemoryBytes * 2);
         var pace = new Pace(options);
         _shard = new CompactedShard(replica, reader, log, blobs, cleanup, claim, names, memory, []);
         _options = options;
-        _tally = new CommitTally(options);
         _retention = new Retention();
         _merger = new Merger(memory, pace, options, helpers);
         _keys = new KeyCompaction(pace, helpers);
@@ -273,6 +273,7 @@ public sealed class Compactor
     /// <inheritdoc cref="Duty.Compaction"/>
     internal async Task CompactAsync(CompactionScope scope)
     {
+        await scope.Guard.TryWithoutLimitAsync(() => _eraser.EraseBeforeCleaningAsync(scope));
         await scope.Guard.TryWithoutLimitAsync(() => _keys.CleanDueAsync(scope, scope.Cleanups()));
         if (scope.Counts.PartitionsCleaned > 0)
         {
@@ -339,7 +340,10 @@ public sealed class Compactor
     internal void OnLogRead()
     {
         var (now, lastEntry) = (_options.TimeProvider.GetUtcNow(), _shard.Replica.Current.EntryNumber);
-        _tally.Begin(lastEntry);
+
+        // Linked log files look unmerged until a run has recognized them.
+        _tally.Begin(lastEntry, _linker is null ? FreshBytes : 0);
+        _shard.Claim.Begin();
         _trimmer.TrimsSince = now;
         _eraser.Begin(_shard.Replica.Current, _options.CreatedAtMs ?? 0, now);
     }
@@ -391,8 +395,19 @@ public sealed class Compactor
 
     private async Task MergeIfDueAsync(CompactionScope scope)
     {
-        if (!(scope.HasWork || IsMergingDue(scope)) || !await scope.Claim.TakeAsync())
+        if (!scope.HasWork && !IsMergingDue(scope))
         {
+            return;
+        }
+
+        if (!await scope.Claim.TakeAsync())
+        {
+            // The other broker may have stopped.
+            if (_tally.KeepBacklog())
+            {
+                OnBacklog?.Invoke();
+            }
+
             return;
         }
 

@@ -36,6 +36,7 @@ let tests =
         Housekeepers.tests
         KeepingUp.tests
         CleaningJobs.tests
+        Restarts.tests
         ReadingAhead.tests
         Retaining.tests
         Slicing.tests

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
 
@@ -39,7 +40,7 @@ internal sealed class ChunkStream(CompactionScope scope, CancellationToken token
             }
         }
 
-        var loaded = await scope.LoadAsync([.. wanted.Select(static one => one.Chunk)], _memory, LimitBytes / 2, token);
+        var loaded = await ScanAsync([.. wanted.Select(static one => one.Chunk)], _memory, LimitBytes / 2);
         foreach (var ((key, chunk), bytes) in wanted.Zip(loaded))
         {
             _held[(key, chunk.BaseOffset)] = bytes;
@@ -106,7 +107,7 @@ internal sealed class ChunkStream(CompactionScope scope, CancellationToken token
                     }
 
                     var memory = new ScratchMemory(scope.Memory);
-                    loading.Enqueue((scope.LoadAsync(chunks[next..end], memory, bytes, token), memory, bytes));
+                    loading.Enqueue((ScanAsync(chunks[next..end], memory, bytes), memory, bytes));
                     next = end;
                 }
 
@@ -127,6 +128,12 @@ internal sealed class ChunkStream(CompactionScope scope, CancellationToken token
                 memory.Dispose();
             }
         }
+    }
+
+    private async Task<LoadedChunk[]> ScanAsync(Chunk[] chunks, ScratchMemory memory, long readBytes)
+    {
+        BackgroundTraffic.BeginScan();
+        return await scope.LoadAsync(chunks, memory, readBytes, token);
     }
 
     private (int End, long Bytes) EndOfWindow(Chunk[] chunks, int first)

@@ -28,6 +28,12 @@ internal sealed class KeyCompaction(Pace pace, Func<IReadOnlyList<IMergeHelper>>
         .Select(static item => item.Key)
         .Where(key => cleanup.Invoke(key.TopicId).TryGet(out var rules) && rules.Compacts);
 
+    /// <summary>Whether the compacted topics have more records than one job of small partitions.</summary>
+    public static bool HasManyRecords(CompactionScope scope) =>
+        scope.Options.MemoryBytes / 4 < Compacted(scope.State, scope.Cleanups()).Select(scope.PartitionOf).Sum(
+            static one => one.Pages.Sum(static page => page.RecordBytes)
+                + one.Chunks.Sum(static chunk => (long)chunk.Length));
+
     /// <summary>Compacts the partitions that are due by their settings.</summary>
     public async Task CleanDueAsync(CompactionScope scope, Cleanups cleanup)
     {

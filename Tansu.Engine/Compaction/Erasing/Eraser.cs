@@ -70,6 +70,15 @@ internal sealed class Eraser(
         }
     }
 
+    /// <summary>
+    /// Does that part before a long compaction by key. Afterwards it would move chunks of running jobs, which would
+    /// then read their partitions again.
+    /// </summary>
+    public Task EraseBeforeCleaningAsync(CompactionScope scope) =>
+        scope.Options.Guard().IsWaking && MayBegin(scope) && KeyCompaction.HasManyRecords(scope)
+            ? EraseEarlyAsync(scope)
+            : Task.CompletedTask;
+
     /// <summary>Erases once in each period, and reports an erasure that stays incomplete.</summary>
     public async Task EraseIfDueAsync(CompactionScope scope)
     {

@@ -10,6 +10,8 @@ internal sealed class CommitTally(CompactorOptions options)
     private long _lastPayloadEntry;
     private long _backlogBytes;
     private long _backlogEntries;
+    private volatile bool _hadBacklog;
+    private bool _keepsBacklog;
 
     /// <summary>Grows with each event that may have deleted records.</summary>
     public long Deletions => Interlocked.Read(ref _deletions);
@@ -20,8 +22,18 @@ internal sealed class CommitTally(CompactorOptions options)
     /// <summary>The bytes of records that had gathered when the latest run began.</summary>
     public long LastBacklogBytes { get; private set; }
 
-    /// <summary>Begins at the log's end. An earlier broker may have left entries to trim, and deletions.</summary>
-    public void Begin(long lastEntry) => _lastPayloadEntry = _deletions = lastEntry;
+    /// <summary>Whether so many records wait, or did when the latest run began, that runs begin early.</summary>
+    public bool HasBacklog => _hadBacklog || IsLarge;
+
+    private bool IsLarge => Interlocked.Read(ref _backlogBytes) >= options.BacklogBytes
+        || Interlocked.Read(ref _backlogEntries) >= options.BacklogEntries;
+
+    /// <summary>Begins at the log's end. An earlier broker may have left entries, deletions and a backlog.</summary>
+    public void Begin(long lastEntry, long backlogBytes)
+    {
+        _lastPayloadEntry = _deletions = lastEntry;
+        _backlogBytes = backlogBytes;
+    }
 
     /// <summary>Counts an entry. Returns whether it has records, and so many wait that a pass should begin.</summary>
     public bool Count(long entryNumber, IReadOnlyList<ShardEvent> events)
@@ -55,8 +67,9 @@ internal sealed class CommitTally(CompactorOptions options)
             return false;
         }
 
-        var hasManyBytes = Interlocked.Add(ref _backlogBytes, bytes) >= options.BacklogBytes;
-        return Interlocked.Increment(ref _backlogEntries) >= options.BacklogEntries || hasManyBytes;
+        Interlocked.Add(ref _backlogBytes, bytes);
+        Interlocked.Increment(ref _backlogEntries);
+        return IsLarge;
     }
 
     /// <summary>Assumes the worst of entries up to this one, which a snapshot has replaced.</summary>
@@ -69,8 +82,13 @@ internal sealed class CommitTally(CompactorOptions options)
     /// <summary>Makes the next erasure look for deleted records.</summary>
     public void SuspectDeletion() => Interlocked.Increment(ref _deletions);
 
+    /// <summary>Leaves the latest run's backlog to the next run. Returns whether there is one.</summary>
+    public bool KeepBacklog() => _keepsBacklog = _hadBacklog;
+
     public void ForgetBacklog()
     {
+        _hadBacklog = _keepsBacklog || IsLarge;
+        _keepsBacklog = false;
         LastBacklogBytes = Interlocked.Exchange(ref _backlogBytes, 0);
         Interlocked.Exchange(ref _backlogEntries, 0);
     }
