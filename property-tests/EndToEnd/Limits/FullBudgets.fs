@@ -61,7 +61,7 @@ let private fill (containerMiB: int) (scene: Scene) =
         unmergedMiB () >= heapMiB / 3)
 
     // The limit is 8 connections for each MiB of heap. The other clients need a part of them.
-    for _ in 1 .. heapMiB * 6 do
+    for _ in 1 .. heapMiB * 13 / 2 do
         broker.Connect().Ask<ApiVersionsResponse>(frame (ApiVersionsRequest()) 0)
         |> ignore
 
@@ -75,6 +75,12 @@ let private fill (containerMiB: int) (scene: Scene) =
         Task.WhenAll(send (heapMiB / 3) 900_000, send (heapMiB / 2) 60_000, send 6 15_000_000)
 
     Thread.Sleep(TimeSpan.FromSeconds 8.0)
+
+    // The wait is shorter than the time after which the cache releases records that are never merged.
+    untilWithin (TimeSpan.FromSeconds 15.0) "unmerged records give way" (fun () ->
+        let usedMiB = int (broker.Metric "dotnet_gc_heap_bytes") / mebi
+        usedMiB <= limitMiB / 4 * 3 || unmergedMiB () < heapMiB / 3)
+
     scene.Mock.Rule <- fun _ -> S3Mock.Serve
     Expect.isTrue (stored.Wait(RealBroker.patience * 3.0)) "all records are stored"
 
