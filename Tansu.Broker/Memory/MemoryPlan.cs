@@ -153,7 +153,7 @@ internal sealed record MemoryPlan
         var leftBytes = heapBytes + CertainReserveBytes(heapBytes) - fixedBytes;
 
         // A full store in memory still takes snapshots, which together have about half the size of the state.
-        leftBytes -= storeBytes > 0 ? Math.Min(leftBytes, stateBytes) / 2 : 0;
+        leftBytes -= storeBytes > 0 ? Math.Clamp(leftBytes - (heapBytes / 8), 0, stateBytes / 2) : 0;
         var transitBytes = Math.Min(heapBytes - storeBytes, (long)(leftBytes / transitShare));
         var cacheBytes = Math.Min(64 * MiB * scale, transitBytes / cacheDivisor);
         var readAheadBytes = Math.Min(256 * MiB, transitBytes / 8 / copies);

@@ -13,7 +13,7 @@ public sealed partial class RecordCache
     /// <summary>Spare memory stays for this many sweeps, which span a busy maintenance run.</summary>
     private const int MaxSpareSweeps = 30;
 
-    /// <summary>One part in this many of the heap stays free, for the collector and for small objects.</summary>
+    /// <summary>The heap divided by this stays free, for the collector and for small objects.</summary>
     private const int FreeHeapDivisor = 4;
 
     /// <summary>A new array counts this many times, since a huge record has several copies at a time.</summary>

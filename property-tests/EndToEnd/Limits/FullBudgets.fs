@@ -65,7 +65,7 @@ let private fill (containerMiB: int) (scene: Scene) =
         broker.Connect().Ask<ApiVersionsResponse>(frame (ApiVersionsRequest()) 0)
         |> ignore
 
-    // These consumers read nothing of their responses, which cover all records.
+    // Slow consumers read nothing of their responses, which cover all records.
     for index in 1 .. heapMiB / 8 do
         broker.Connect().Send(fetchFrame "t" (index % partitions) (int64 index) (8 * mebi) 100)
 
