@@ -11,7 +11,9 @@ type ExpirySkips = {
     LastMs: int64
     /// The number of such commits with less than `Stall.AfterMs` between them.
     InARow: int
-    /// The skipped offsets that are worth a report.
+    /// The number of all such commits.
+    Times: int
+    /// The estimate of the skipped offsets.
     Count: int64
 }
 
@@ -70,12 +72,17 @@ module Expiry =
     [<Literal>]
     let private RepeatedSkips = 3
 
-    /// Whether retention explains a deletion, rather than a client's DeleteRecords. A page's timestamp is its newest.
+    /// A consumer that empties its buffer jumps too, but only once. By default, librdkafka buffers this many records.
+    [<Literal>]
+    let private BufferedRecords = 100_000L
+
+    /// Whether retention explains a deletion, rather than a client's DeleteRecords. A tenth is the margin for a page,
+    /// whose timestamp is its newest.
     let private isByRetention (cleanup: Cleanup) (sight: PartitionSight) (known: ExpiryPosition) =
         (cleanup.RetentionMs >= 0L
-         && sight.NowMs - known.RecordMs >= cleanup.RetentionMs / 2L)
+         && sight.NowMs - known.RecordMs >= cleanup.RetentionMs / 10L * 9L)
         || (cleanup.RetentionBytes >= 0L
-            && Partition.sizeBytes sight.Partition >= cleanup.RetentionBytes / 2L)
+            && Partition.sizeBytes sight.Partition >= cleanup.RetentionBytes / 10L * 9L)
 
     /// Whether a lagging group has moved from a deleted offset to where `auto.offset.reset` leads. A consumer that
     /// works through its buffer commits deleted offsets too, but stays below the log start.
@@ -119,7 +126,7 @@ module Expiry =
                 else
                     0L
 
-            { RunSinceMs = skips.RunSinceMs; LastMs = nowMs; InARow = inARow; Count = skips.Count + lost }
+            { skips with LastMs = nowMs; InARow = inARow; Times = skips.Times + 1; Count = skips.Count + lost }
 
         {
             next with
@@ -139,7 +146,7 @@ module Expiry =
         let keptMs = if position.Pace > 0.0 then RememberedMs else Stall.AfterMs
 
         if position.Skips.InARow > 0 && nowMs - position.Skips.LastMs > keptMs then
-            { position with ExpiryPosition.Skips = { position.Skips with InARow = 0; Count = 0L } }
+            { position with ExpiryPosition.Skips = { position.Skips with InARow = 0; Times = 0; Count = 0L } }
         else
             position
 
@@ -200,7 +207,7 @@ module Expiry =
                     else
                         min timestampMs arrivedMs
                 Pace = 0.0
-                Skips = { RunSinceMs = sight.NowMs; LastMs = 0L; InARow = 0; Count = 0L }
+                Skips = { RunSinceMs = sight.NowMs; LastMs = 0L; InARow = 0; Times = 0; Count = 0L }
             }
 
             // A reset needs an empty group, and so begins a new run.
@@ -249,7 +256,14 @@ module Expiry =
 
     /// Counts the offsets that a stuck or slow group has lost.
     let count (cleanup: Func<Cleanup>) (group: Group) lagMs (sight: PartitionSight) (position: ExpiryPosition) =
-        let skipped = if group.Members.IsEmpty then 0L else position.Skips.Count
+        let skips = position.Skips
+        let isLoss = skips.Times > 1 || skips.Count > BufferedRecords
+
+        let skipped =
+            if isLoss && not group.Members.IsEmpty then
+                skips.Count
+            else
+                0L
 
         match unread group lagMs sight position with
         | deleted when deleted > 0L && isReported (cleanup.Invoke()).RetentionMs position -> skipped + deleted

@@ -234,6 +234,9 @@ let private resetToLatest (scene: Scene) =
 let private committingEachMinute step committed _ last =
     if step % 12 = 2 then last else committed
 
+let private emptyingBuffer step committed _ last =
+    if step < 15 then committed + 10L else last
+
 let private recovering step committed start last =
     if step < 10 then
         toEarliest step committed start last
@@ -258,5 +261,7 @@ let tests =
         sceneTest "are not blamed on a new consumer that catches up" 20_000 (blameless 1 recovering)
         sceneTest "are not blamed on late commits of a fast consumer" 20_000 (blameless 1 committingEachMinute)
         sceneTest "are not blamed on a consumer with a buffer" 20_000 (blameless 1 (fun _ last _ _ -> last + 10L))
+        sceneTest "are not blamed on a consumer that empties its buffer" 20_000 (blameless 1 emptyingBuffer)
+        sceneTest "are not reported if records are deleted at half their retention" 45_000 (blameless 1 toEarliest)
         sceneTest "are not blamed on a reset" 20_000 resetToLatest
     ]
