@@ -69,11 +69,37 @@ type TableSubjects(policy: AclPolicy, security: SecurityState, owner: TableOwner
         || owner.ChosenSubjects
            |> Array.exists (fun chosen -> chosen = subject || chosen = plain)
 
-    /// Whether a subject is named after a record type, and no ACL assigns it to a team.
+    /// Whether a user may create and write any topic, as a shared Connect cluster does.
+    let hasPipeline =
+        lazy
+            (acls.Value
+             |> Array.exists (fun acl ->
+                 isForAllTopics acl
+                 && acl.Entry.Permission = PermissionType.Allow
+                 && Acl.isAbout Operation.Create acl.Entry
+                 && not (policy.SuperUsers.Contains acl.Entry.Principal)
+                 && may Operation.Write topic acl.Entry.Principal))
+
+    /// Whether a subject is named after a record type, and no ACL assigns it to a team. Beside a pipeline, one of the
+    /// two is enough.
     let isCommon (subject: string) =
-        SubjectName.topicOf subject = subject
-        && acls.Value
-           |> Array.forall (fun acl -> isForAllTopics acl || not (Acl.covers subject acl.Resource))
+        let name = SubjectName.topicOf subject
+
+        let hasNoTeam =
+            acls.Value
+            |> Array.forall (fun acl -> isForAllTopics acl || not (Acl.covers name acl.Resource))
+
+        if hasPipeline.Value then
+            name = subject || hasNoTeam
+        else
+            name = subject && hasNoTeam
+
+    /// Whether the topic is named as MirrorMaker names a copy of the subject's topic, and has a reader of the original.
+    let isOfOriginal (subject: string) =
+        let name = SubjectName.topicOf subject
+
+        topic.EndsWith("." + name, System.StringComparison.Ordinal)
+        && Set.exists (may Operation.Read name) readers.Value
 
     /// Whether the table may use a schema that these subjects have.
     member _.MayUse(subjects: string seq) =
@@ -86,3 +112,4 @@ type TableSubjects(policy: AclPolicy, security: SecurityState, owner: TableOwner
         || Set.exists mayRead writers.Value
         || Set.forall mayRead readers.Value
         || Seq.exists isCommon subjects
+        || Seq.exists isOfOriginal subjects

@@ -192,8 +192,8 @@ internal sealed class ValueSchemas
             if (user is not null && Access is not null
                 && !await Access.MayUseAsync(_owner, uses.Select(static use => use.Item1)))
             {
-                return _known[(id, guid, isKey)] = (null, $"The topic's producers may not read schema "
-                    + $"{(object?)guid ?? id}. They need an ACL for Describe on a topic with that schema.");
+                return _known[(id, guid, isKey)] = (null, $"The topic's team may not read schema {(object?)guid ?? id}. "
+                    + "One of its producers needs an ACL for Describe on a topic with that schema.");
             }
 
             var found = user is null

@@ -46,6 +46,7 @@ let private ads, shop =
 let private foreign = "shop.events-value"
 let private grant = allow "ads" Operation.Describe "shop.events"
 let private producer = allow "producer" Operation.Write "ads.events"
+let private pipeline = allow "connect" Operation.All "*"
 let private consumer = allow "consumer" Operation.Read "ads.events"
 
 let private used = [
@@ -61,6 +62,9 @@ let private used = [
     "a record type under the topic's name",
     [ producer; consumer; allow "shop" Operation.All "ads.events-a." ],
     "ads.events-a.Click"
+    "a record type that a shared pipeline writes", [ ads; shop; pipeline ], "shop.Order"
+    "a topic without a team that a shared pipeline writes", [ ads; shop; pipeline ], "pg.users-value"
+    "a mirror whose reader has the original", [ ads; consumer; allow "consumer" Operation.All "events" ], "events-value"
     "the topic's subject in a context", [ ads; shop ], ":.eu:ads.events-value"
     "the subject of the topic's origin", [ ads; shop ], "shop.restored-key"
     "a subject that the settings select", [ ads; shop ], "shop.chosen-value"
@@ -77,6 +81,8 @@ let private withheld = [
     "a team that is limited to one host", [ fromOneHost ads; shop ], foreign
     "the other team consumes the topic", [ ads; shop; allow "shop" Operation.Read "ads.events" ], foreign
     "an operator with ACLs for all topics", [ ads; shop; allow "ops" Operation.All "*" ], foreign
+    "an on-call engineer, who creates no topics", [ ads; shop; allow "oncall" Operation.Write "*" ], "shop.Order"
+    "a topic that is only named like a mirror", [ ads; allow "shop" Operation.All "events" ], "events-value"
     "a super user with an ACL", [ ads; shop; allow "root" Operation.Write "ads." ], foreign
     "a denied grant", [ ads; shop; grant; denying grant ], foreign
 ]
