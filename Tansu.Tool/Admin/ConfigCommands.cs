@@ -31,7 +31,7 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
         if (Array.Exists(names, name => !Array.Exists(all, config => config.Name == name))
             || (defaults && owner.Resource == ConfigResourceType.Group))
         {
-            all = [.. all.UnionBy(await UnsetAsync(owner, names, cancellationToken), static one => one.Name)];
+            all = [.. all.UnionBy(await UnsetAsync(owner, names, listed, cancellationToken), static one => one.Name)];
         }
 
         foreach (var name in names)
@@ -90,7 +90,8 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
     }
 
     /// <summary>Finds the configurations that a cluster accepts, but lists only once they are set.</summary>
-    private async Task<List<Config>> UnsetAsync(Owner owner, string[] names, CancellationToken cancellationToken)
+    private async Task<List<Config>> UnsetAsync(
+        Owner owner, string[] names, Config[] listed, CancellationToken cancellationToken)
     {
         var unset = new List<Config>();
         if (owner is { Resource: ConfigResourceType.Broker, Name: "" })
@@ -111,13 +112,35 @@ internal sealed class ConfigCommands(KafkaClient client, CommandOutput output)
                 ConfigResourceType.Topic => Domain.TopicConfig.definitions,
                 ConfigResourceType.Group => Domain.GroupConfig.definitions.Where(
                     one => one.Name.StartsWith("tansu.", StringComparison.Ordinal) || names.Contains(one.Name)),
-                _ => names.Where(Domain.PrefixLimits.isLimit).Select(Domain.PrefixLimits.definitionOf)
-                    .Concat(Domain.BrokerConfig.definitions),
+                _ => Domain.BrokerConfig.definitions,
             };
             unset.AddRange(own.Select(ConfigWords.DefaultOf));
+            unset.AddRange(names.Except(listed.Select(static one => one.Name))
+                .Where(name => owner.Resource == ConfigResourceType.Broker && Domain.PrefixLimits.isLimit(name))
+                .Select(name => UnsetLimit(name, listed)));
         }
 
         return unset;
+    }
+
+    /// <summary>A prefix without a limit of its own has that of the longest prefix that covers it.</summary>
+    private Config UnsetLimit(string name, Config[] listed)
+    {
+        var limit = ConfigWords.DefaultOf(Domain.PrefixLimits.definitionOf(name));
+        var limits = Array.FindAll(listed, static one => Domain.PrefixLimits.isLimit(one.Name));
+        var shorter = limits.Where(one => name.StartsWith(one.Name, StringComparison.Ordinal));
+        if (shorter.MaxBy(static one => one.Name.Length) is { } covering)
+        {
+            (limit.Value, limit.ConfigSource) = (covering.Value, covering.ConfigSource);
+            output.Notice($"{name} is not set, so this is the value of {covering.Name}");
+        }
+
+        if (Array.Find(limits, one => one.Name.StartsWith(name, StringComparison.Ordinal)) is { } longer)
+        {
+            output.Notice($"{name} is not set, but {longer.Name} is {longer.Value}");
+        }
+
+        return limit;
     }
 
     private void Explain(Config[] configs)

@@ -122,6 +122,15 @@ let private unset =
             Expect.stringContains error "Did you mean 'log.retention.ms'" "a misspelling"
             let! ran = run broker.Bootstrap (get @ [ "node.id" ])
             Expect.stringContains ran.Error "this is the value of broker 1" "a setting of each broker"
+
+            let! _ =
+                succeed broker.Bootstrap [ "config"; "set"; "--broker"; "default"; "tansu.max.partitions.ads.=5" ]
+
+            let! ran =
+                run broker.Bootstrap (get @ [ "tansu.max.partitions.ads.x"; "tansu.max.partitions.ads" ])
+
+            Expect.equal (List.map (List.item 1) (List.tail (cells ran.Output))) [ "-1"; "5" ] "the limits that apply"
+            Expect.stringContains ran.Error "but tansu.max.partitions.ads. is 5" "a forgotten dot"
         })
 
 let tests = testList "config" [ topics; groups; brokers; unset ]
