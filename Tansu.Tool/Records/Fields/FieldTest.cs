@@ -91,7 +91,7 @@ internal sealed class FieldTest
             ? $"the condition {Text} compares {Kind} with {Examples}"
         : !_hasHeld ? $"the condition {Text} matches none of the scanned records, which have {Examples}"
         : MayExcludeNone ? $"the condition {Text} excludes none of the scanned records, which have {Examples}"
-        : _hasMetOffset ? $"the condition {Text} has no zone, so it compares with the local time of {Examples}"
+        : _hasMetOffset ? $"the condition {Text} has no zone, so it compares with each value's local time"
         : null;
 
     private string Kind => _isNumber ? "a number" : _time is null ? "text" : "a time";
@@ -142,6 +142,7 @@ internal sealed class FieldTest
         if (_time is { } wanted && (IsOrder || !_isQuoted || isTimestamp)
             && FieldTimes.Of(text, ignoresZone: _isLocalTime) is { } time)
         {
+            _hasMetOffset = _hasMetOffset || (_isLocalTime && text[^1] != 'Z' && FieldTimes.Of(text) != time);
             return AcceptsOrder(time.CompareTo(wanted));
         }
 
@@ -183,7 +184,6 @@ internal sealed class FieldTest
         }
 
         _hasMetTime |= FieldTimes.Of(text) is not null;
-        _hasMetOffset |= _isLocalTime && FieldTimes.Of(text) != FieldTimes.Of(text, ignoresZone: true);
         _examples.Add(example.ToArray());
     }
 
