@@ -68,7 +68,9 @@ internal sealed class TopicListWork(
     private UseReport ReportOf(Topic topic, LastUse use)
     {
         var report = ReportOf(use);
-        if (_fetches.Missing.Length > 0)
+
+        // Without inter-broker connections, the other brokers can never respond.
+        if (_fetches.Missing.Length > 0 && Cluster.Peers is not null)
         {
             report.FetchAgeMs = 0;
         }

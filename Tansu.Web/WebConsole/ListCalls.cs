@@ -168,11 +168,14 @@ internal sealed class ListCalls(HttpRequest request, JsonAnswer answer, LocalCon
     {
         if (WithUse)
         {
-            Json.WriteNumberOrNull("lastUsedMs", use is { ByMs: > 0 } ? use.ByMs : null);
+            // A consumer without a group may only be pausing between two fetches.
+            const long PauseMs = 60_000;
+            var fetchedLaterMs = use?.FetchAgeMs >= PauseMs ? use.AgeMs - use.FetchAgeMs : 0;
+            Json.WriteNumberOrNull("lastUsedMs", use is { ByMs: > 0 } ? use.ByMs + fetchedLaterMs : null);
             Json.WriteString("use", use switch
             {
                 null or { IsActive: true } => "active",
-                { HasUndated: true } or { FetchAgeMs: not null } => "undetermined",
+                { HasUndated: true } or { FetchAgeMs: < PauseMs } => "undetermined",
                 _ => "idle",
             });
         }
