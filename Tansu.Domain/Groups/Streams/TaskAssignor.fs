@@ -26,7 +26,7 @@ type TaskAssignee = {
 module TaskAssignor =
     /// The most tasks for which the assignor searches for the fewest moves. Larger groups may move a few more.
     [<Literal>]
-    let private MaxExactTasks = 2000
+    let private MaxExactTasks = 500
 
     /// The most steps of `MoveCycles` for one role, among the processes or within all of them.
     [<Literal>]
