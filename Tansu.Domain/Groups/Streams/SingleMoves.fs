@@ -15,6 +15,7 @@ type private CheapestBin(binCount: int) =
 
     member _.Bin = winners[1]
     member _.Price = prices[winners[1]]
+    member _.PriceOf(bin: int) = prices[bin]
 
     member _.Set(bin: int, price: int64) =
         let mutable node = if prices[bin] = price then 0 else (width + bin) / 2
@@ -46,6 +47,17 @@ type internal SingleMoves(placement: TaskPlacement) =
         Array.zeroCreate<int> problem.BinOf.Length, Array.zeroCreate<int> problem.BinOf.Length
 
     let seen: int[] = Array.zeroCreate problem.BinOf.Length
+
+    /// The number of bins after an owner's, in a ring, over which its standby tasks are spread.
+    let peerCount =
+        if problem.Barred.Length = 0 then
+            0
+        else
+            min 64 (binCount - 1)
+
+    /// The number of each owner's standby tasks in each of those bins, until all are placed.
+    let atPeers: int[] = Array.zeroCreate (binCount * peerCount)
+
     let mutable isSparing = false
     let mutable moveCount = 0
     let mutable hasBrokenClaim = false
@@ -185,6 +197,31 @@ type internal SingleMoves(placement: TaskPlacement) =
 
             slot)
 
+    let countAtPeer (slot: int) =
+        if peerCount > 0 then
+            let owner = problem.Barred[slot / copies]
+            let peer = (bins[slot] - owner - 1 + binCount) % binCount
+
+            if peer < peerCount then
+                atPeers[owner * peerCount + peer] <- atPeers[owner * peerCount + peer] + 1
+
+    /// Of the bins that lack tasks, or else of the cheapest, finds the one with the fewest standby tasks of the task's
+    /// owner. Otherwise one process could have to take over all tasks of a lost one.
+    let spreadFor (range: TaskRange) (one: int) =
+        let mutable found = cheapestFor range one
+        let mutable fewest = System.Int32.MaxValue
+        let limit = max -1L (cheapest.PriceOf found)
+
+        for peer in 0 .. peerCount - 1 do
+            let owner = problem.Barred[one]
+            let bin, held = (owner + 1 + peer) % binCount, atPeers[owner * peerCount + peer]
+
+            if held < fewest && cheapest.PriceOf bin <= limit && placement.Accepts(one, bin) then
+                found <- bin
+                fewest <- held
+
+        found
+
     let followClaims (range: TaskRange) =
         for slot in firstSlot range .. lastSlot range do
             let mutable least = TaskPlacement.ColdCost
@@ -200,6 +237,7 @@ type internal SingleMoves(placement: TaskPlacement) =
             if claimants[slot] >= 0 then
                 keep range claimants[slot] 1
                 placement.Move(range, slot, problem.BinOf[claimants[slot]])
+                countAtPeer slot
 
     let isUnplaced (range: TaskRange) =
         System.Array.IndexOf(bins, -1, firstSlot range, range.Count * copies) >= 0
@@ -207,7 +245,8 @@ type internal SingleMoves(placement: TaskPlacement) =
     let placeRest (range: TaskRange) =
         for slot in firstSlot range .. lastSlot range do
             if bins[slot] < 0 then
-                move range slot (cheapestFor range (slot / copies))
+                move range slot (spreadFor range (slot / copies))
+                countAtPeer slot
 
     let isClaimedElsewhere (cost: int) (range: TaskRange) =
         let mutable isFound = false

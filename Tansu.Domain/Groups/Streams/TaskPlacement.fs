@@ -27,7 +27,7 @@ type internal PlacementProblem = {
     Costs: int[]
     /// The number of different bins that each task needs.
     Copies: int
-    /// For each task, a bin that must not get it; empty if there are none.
+    /// For each standby task, the bin of its owner, which must not get it; empty for active tasks.
     Barred: int[]
 }
 

@@ -223,6 +223,37 @@ let tests =
 
                 Expect.equal (hasShares shape (byProcess _.Ready after)) canBe "shares")
 
+        Check.property
+            "after a joint start, the standby tasks of a process are spread over the others"
+            (fun (seed: int) ->
+                let random = Random seed
+
+                let count, threads, isWhole =
+                    random.Next(3, 9), random.Next(1, 4), random.Next 2 = 0
+
+                let standbyCount = if isWhole then 1 else random.Next(1, 3)
+
+                let size () =
+                    if isWhole then
+                        count * random.Next(1, 6)
+                    else
+                        random.Next(1, 21)
+
+                let shape =
+                    shapeOf (List.init (random.Next(1, 6)) (fun _ -> size (), random.Next 4 > 0))
+
+                let after = sticky shape standbyCount (idle (List.replicate count threads))
+                expectLaws shape standbyCount after
+
+                for _, active in byProcess _.Active after do
+                    let held =
+                        byProcess _.Ready after
+                        |> Array.map (snd >> Array.filter (fun one -> Array.contains one active) >> Array.length)
+
+                    let share = (Array.sum held + count - 2) / (count - 1)
+                    // Shares that are not whole restrict the choice for the last tasks of each subtopology.
+                    Expect.isLessThanOrEqual (Array.max held) (if isWhole then share else share + 2) "at one process")
+
         Check.property "a restarted process gets the stateful tasks back that it has on its disk" (fun (seed: int) ->
             let random = Random seed
             let count, threads = random.Next(2, 5), random.Next(1, 4)

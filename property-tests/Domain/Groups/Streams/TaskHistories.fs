@@ -36,13 +36,20 @@ type private Instances(parts: (int * bool) list, standbyCount: int, warmupCount:
             ]
             Standbys = standbyCount
             Warmups = warmupCount
+            DelayMs = 1
             IntervalMs = 100
     }
 
     let placeOf (one: StreamsTask) = Array.IndexOf(shape.Tasks, one)
+
+    let withState =
+        HashSet(Seq.indexed parts |> Seq.filter (snd >> snd) |> Seq.map (fst >> string))
+
     let restored = HashSet<char * StreamsTask>()
     let runners = Dictionary<StreamsTask, char>()
     let mutable world = nothing
+    let mutable coldStarts = 0
+    let mutable peak = 0
 
     let send (sender: App) (disk: Set<StreamsTask>) (memberId: string) =
         let before = assigned memberId world
@@ -69,10 +76,23 @@ type private Instances(parts: (int * bool) list, standbyCount: int, warmupCount:
                 Expect.isTrue (restored.Contains((memberId[0], one))) "a running task moves only to its state"
 
             runners[one] <- memberId[0]
-            restored.Add((memberId[0], one)) |> ignore
+
+            if restored.Add((memberId[0], one)) && shape.IsStateful[placeOf one] then
+                coldStarts <- coldStarts + 1
+
+        let isOwnState (KeyValue(one: StreamsTask, name)) =
+            name = memberId[0] && withState.Contains one.Subtopology
+
+        peak <- max peak (runners |> Seq.filter isOwnState |> Seq.length)
 
     let threadsOf (name: char) =
         memberIds world |> List.filter (fun id -> id[0] = name)
+
+    /// The number of stateful tasks that have started without their state.
+    member _.ColdStarts = coldStarts
+
+    /// The most stateful tasks that one instance has run at a time.
+    member _.Peak = peak
 
     member _.Names = memberIds world |> List.map (fun id -> id[0]) |> List.distinct
 
@@ -149,6 +169,33 @@ let tests =
                         instances.Restore()
 
                 instances.Settle())
+
+        testCase "instances that started together share the tasks of a lost one, with few cold starts"
+        <| fun () ->
+            // The limits are the means of 0.9.0.
+            for parts, names, threads, mostCold, mostPeak in
+                [
+                    [ 12, true ], "abcd", 3, 0.0, 4.5
+                    [ 24, false; 24, true ], "abcd", 2, 2.0, 11.2
+                    [ 12, true; 12, true; 12, true ], "abcd", 4, 3.9, 12.0
+                    [ 48, true ], "abcdef", 2, 5.4, 10.0
+                ] do
+                let lose (warmupCount: int) (lost: char) =
+                    let instances = Instances(parts, 1, warmupCount)
+
+                    for name in names do
+                        instances.Join(name, threads, Set.empty)
+
+                    instances.Settle()
+                    instances.Restore()
+                    instances.Beat()
+                    let before = instances.ColdStarts
+                    instances.Leave lost
+                    instances.Settle()
+                    float (instances.ColdStarts - before), float instances.Peak
+
+                Expect.isLessThanOrEqual (Seq.averageBy (lose 0 >> fst) names) mostCold $"cold starts of %A{parts}"
+                Expect.isLessThanOrEqual (Seq.averageBy (lose 2 >> snd) names) mostPeak $"the peak of %A{parts}"
 
         testCase "each restarted instance gets its tasks back, although they warm up two at a time"
         <| fun () ->
