@@ -143,9 +143,9 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
                 return null;
             }
 
-            var user = Displacement.suspect(all, all);
-            var client = Displacement.suspect(all, user);
-            var address = Displacement.suspect(all, client);
+            var user = Displacement.suspect(_former, all, all);
+            var client = Displacement.suspect(_former, all, user);
+            var address = Displacement.suspect(_former, all, client);
             var origin = $"{address.Weight} of them from {address.HolderName}";
             return user.HolderName == ConnectionInfo.Anonymous
                 ? $"The likely cause is the client id '{client.HolderName}': {client.Weight} of {all.Weight} "

@@ -34,7 +34,14 @@ type Holding<'Item> = {
 
 /// The greatest weight that a holder has lately had at the limit.
 [<Struct>]
-type FormerWeight = { PeakWeight: int64; PeakAtMs: int64 }
+type FormerWeight = {
+    /// That weight.
+    PeakWeight: int64
+    /// The last time at which the holder had it.
+    PeakAtMs: int64
+    /// The time at which the holder grew to it. Taking places back is no growth.
+    GrownAtMs: int64
+}
 
 /// Decides whose connections or share sessions give way when a broker has too many (decision 0096).
 [<RequireQualifiedAccess>]
@@ -78,25 +85,35 @@ module Displacement =
     /// holder that it displaces.
     let remember (nowMs: int64) (all: Holding<'Item>) (holding: Holding<'Item>) (former: Map<string, FormerWeight>) =
         let note (former: Map<string, FormerWeight>) one =
-            if one.Weight > shareOf all && one.Weight >= formerOf one.HolderName former then
-                former.Add(one.HolderName, { PeakWeight = one.Weight; PeakAtMs = nowMs })
-            else
-                former
+            match former.TryFind one.HolderName with
+            | Some known when one.Weight < known.PeakWeight -> former
+            | Some known when one.Weight = known.PeakWeight ->
+                former.Add(one.HolderName, { known with PeakAtMs = nowMs })
+            | _ when one.Weight <= shareOf all -> former
+            | _ ->
+                let grownAtMs = nowMs - one.NewestAgeMs
+                former.Add(one.HolderName, { PeakWeight = one.Weight; PeakAtMs = nowMs; GrownAtMs = grownAtMs })
 
         let recent = former |> Map.filter (fun _ one -> nowMs - one.PeakAtMs < restartMs)
         Array.fold note recent holding.Parts.Value
 
-    let private suspectAmong (all: Holding<'Item>) (parts: Holding<'Item>[]) =
+    let private suspectAmong (former: Map<string, FormerWeight>) (all: Holding<'Item>) (parts: Holding<'Item>[]) =
+        let growthOf one =
+            match former.TryFind one.HolderName with
+            | Some known -> known.GrownAtMs
+            | None -> -one.NewestAgeMs
+
         let large = parts |> Array.filter (fun one -> one.Weight > shareOf all)
 
         match large, large |> Array.filter (fun one -> 2L * one.IdleWeight > one.Weight) with
         | [||], _ -> parts |> Array.maxBy _.Weight
-        | _, [||] -> large |> Array.minBy _.NewestAgeMs
+        | _, [||] -> large |> Array.maxBy growthOf
         | _, idle -> idle |> Array.maxBy _.IdleWeight
 
     /// Finds the part of a holding that most likely leaks. Of the parts above their share, that is one whose places are
     /// mostly idle, or else the last one to grow. The largest part may be healthy, so its size counts only at last.
-    let suspect (all: Holding<'Item>) (holding: Holding<'Item>) = suspectAmong all holding.Parts.Value
+    let suspect former (all: Holding<'Item>) (holding: Holding<'Item>) =
+        suspectAmong former all holding.Parts.Value
 
     /// Takes the longest idle places and then the newest, until they free enough without exceeding what may be lost.
     let private take needed spare (isAllowed: Place<'Item> -> bool) (victim: Holding<'Item>) =
@@ -130,14 +147,16 @@ module Displacement =
                 let victim =
                     parts |> Array.maxBy (fun one -> min one.IdleWeight (one.Weight - share))
 
-                let spare = min (victim.Weight - share) (victim.IdleWeight - idleWeight - growth)
+                // A healthy team can pause, so even its idle places go only to a smaller holder.
+                let kept = max share (weight + growth)
+                let spare = min (victim.Weight - kept) (victim.IdleWeight - idleWeight - growth)
                 victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)
 
             let ofSuspect () =
                 let others = parts |> Array.filter (fun one -> one.HolderName <> names[depth])
 
                 if weight < max share (formerOf names[depth] former) && others.Length > 0 then
-                    let victim = suspectAmong all others
+                    let victim = suspectAmong former all others
                     take needed (victim.Weight - max share (weight + growth)) (fun _ -> true) victim
                 else
                     None

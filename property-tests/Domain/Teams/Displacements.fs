@@ -44,7 +44,11 @@ let private losersTo holder = losers (place holder 0L 0L) 0
 
 let private suspectOf (places: Place<string> list) =
     let all = Displacement.census (Array.ofList places)
-    (Displacement.suspect all all).HolderName
+    (Displacement.suspect Map.empty all all).HolderName
+
+let private remember nowMs places former =
+    let all = Displacement.census (Array.ofList places)
+    Displacement.remember nowMs all all former
 
 let private leaks = [
     "idle producers", fun count -> idle "ads" count 30_000L
@@ -67,17 +71,13 @@ let tests =
                     Expect.equal (List.map fst lost) [ "ads" ] "the losers"
                     Expect.isGreaterThanOrEqual (snd lost.Head) 8 "an eighth")
 
-        testCase "a large team takes the idle places of an earlier leak, which keeps an eighth" (fun () ->
-            Expect.equal (losersTo "shop" (idle "ads" 64 30_000L)) [ "ads", 56 ] "lost"
+        testCase "a large team takes the idle places of an earlier leak, up to half" (fun () ->
+            Expect.equal (losersTo "shop" (idle "ads" 64 30_000L)) [ "ads", 32 ] "lost"
             let places = idle "ads" 19 30_000L @ busy "shop" 45
             Expect.isEmpty (losersTo "ads" places) "taken back"
             Expect.equal (suspectOf places) "ads" "the cause")
 
         testCase "a team that restarts beside a busy leak gets its places back, for ten minutes" (fun () ->
-            let remember nowMs places former =
-                let all = Displacement.census (Array.ofList places)
-                Displacement.remember nowMs all all former
-
             for before, restartMs, regained in [ 20, 599_000L, 20; 45, 1000L, 32; 20, 600_000L, 8 ] do
                 let former =
                     Map.empty
@@ -86,6 +86,20 @@ let tests =
 
                 let lost = losersAfter former (place "shop" 0L 0L) 0 (busy "ads" 64)
                 Expect.equal lost [ "ads", regained ] $"with {before} places {restartMs} ms ago")
+
+        testCase "a restart does not make a team the suspect" (fun () ->
+            let restarted = place "shop" 10L 0L :: steady "shop" 19 1000L @ busy "ads" 44
+
+            let former =
+                Map.empty
+                |> remember 4_000_000L (steady "shop" 20 1000L @ busy "ads" 44)
+                |> remember 4_060_000L restarted
+
+            let lost = losersAfter former (place "mail" 0L 0L) 0 restarted
+            Expect.equal lost [ "ads", 8 ] "lost")
+
+        testCase "a busy leak takes nothing from a smaller team that pauses" (fun () ->
+            Expect.isEmpty (losersTo "ads" (steady "shop" 20 70_000L @ busy "ads" 44)) "displaced")
 
         testCase "a leak takes only an eighth from a team that uses all places" (fun () ->
             Expect.equal (losersTo "ads" (steady "shop" 64 1000L)) [ "shop", 8 ] "lost")
