@@ -54,13 +54,14 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
     /// <summary>Waits for a slot, which the caller must <see cref="Release"/>.</summary>
     public async Task<HttpSlot> TakeAsync(IPAddress address, CancellationToken cancellationToken)
     {
+        var slot = new HttpSlot(address, clock) { OnIdentified = NoteHolder };
         await _first.WaitAsync(cancellationToken);
         try
         {
             for (var time = TimeSpan.Zero; !await _free.WaitAsync(time, cancellationToken); time = CheckInterval)
             {
                 var count = time == TimeSpan.Zero ? 1 : LateEvictions;
-                while (count > 0 && TryEvict())
+                while (count > 0 && TryEvict(slot.Holder))
                 {
                     count--;
                 }
@@ -71,7 +72,6 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
             _first.Release();
         }
 
-        var slot = new HttpSlot(address, clock) { OnIdentified = NoteHolder };
         lock (_lock)
         {
             _slots.Add(slot, null);
@@ -122,7 +122,7 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
         }
     }
 
-    private bool TryEvict()
+    private bool TryEvict(string newcomer)
     {
         HttpSlot? chosen;
         Action? abort;
@@ -136,13 +136,16 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
             int CountOf(HttpSlot slot) => counts.GetValueOrDefault(slot.Holder);
 
             // Many clients with a few requests each are ordinary load, which only has to queue.
-            var patience = isShared && most > limit / 4 ? StallTime : LoneUserGrace;
+            TimeSpan PatienceWith(HttpSlot slot) =>
+                (isShared || (slot.Wait == HttpWait.Client && slot.Holder != newcomer)) && most > limit / 4
+                    ? StallTime
+                    : LoneUserGrace;
             chosen = _slots.Keys
                 .Where(slot => !slot.IsEvicted && slot.Wait switch
                 {
                     HttpWait.Login or HttpWait.Quota => slot.Waited >= _grace,
                     HttpWait.Client or HttpWait.Turn =>
-                        CountOf(slot) == most && stall >= patience && slot.Waited >= patience,
+                        CountOf(slot) == most && stall >= PatienceWith(slot) && slot.Waited >= PatienceWith(slot),
                     _ => false,
                 })
                 .MaxBy(slot => (slot.Wait is HttpWait.Login or HttpWait.Quota, CountOf(slot), slot.Waited));

@@ -186,6 +186,22 @@ let private slowClient =
             ()
         }
 
+let private stalledClient =
+    testCaseTask "a full port closes a stalled client for one from another address"
+    <| fun () ->
+        task {
+            let time = ManualTime()
+            let slots = HttpSlots(1, time, fun _ _ -> ())
+            let! stalled = slots.TakeAsync(IPAddress.Loopback, none)
+            stalled.Begin HttpWait.Client
+            time.Advance(TimeSpan.FromSeconds 1.0)
+            let next = slots.TakeAsync(IPAddress.IPv6Loopback, none)
+            Expect.isTrue stalled.IsEvicted "evicted"
+            slots.Release stalled
+            let! _ = next
+            ()
+        }
+
 let private burst =
     testCaseTask "a full port that finishes requests evicts none, even if it is shared and the queue is slow"
     <| fun () ->
@@ -403,6 +419,7 @@ let tests =
         loneUser
         slowStarts
         slowClient
+        stalledClient
         burst
         guessing
         spraying
