@@ -14,6 +14,9 @@ public sealed class KafkaListener : IAsyncDisposable
     /// </summary>
     private const int MaxDelayed = 1000;
 
+    /// <summary>Enough for the buffers of both ends. A steady producer would keep a stop from finishing.</summary>
+    private const int MaxBacklogPauses = 3;
+
     private static readonly TimeSpan RoomCheckInterval = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan PlaceCheckInterval = TimeSpan.FromMilliseconds(100);
 
@@ -116,7 +119,7 @@ public sealed class KafkaListener : IAsyncDisposable
     public async Task StopAsync(TimeSpan grace)
     {
         var begun = _options.TimeProvider.GetTimestamp();
-        await BeginStopAsync(grace / 3).ConfigureAwait(false);
+        await BeginStopAsync(readsBacklogs: grace > MaxBacklogPauses * BacklogPause).ConfigureAwait(false);
         var left = grace - _options.TimeProvider.GetElapsedTime(begun);
         await PauseAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero).ConfigureAwait(false);
     }
@@ -150,15 +153,15 @@ public sealed class KafkaListener : IAsyncDisposable
     }
 
     /// <summary>Closes the port for good, and each connection when its pending responses have left.</summary>
-    /// <param name="backlogTime">
-    /// The longest time for reading records with acks=0 that backpressure has kept in a socket. Nobody retries them.
+    /// <param name="readsBacklogs">
+    /// Whether to first read the records with acks=0 that backpressure has kept in a socket. Nobody retries them.
     /// </param>
-    internal async Task BeginStopAsync(TimeSpan backlogTime)
+    internal async Task BeginStopAsync(bool readsBacklogs)
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
         _acceptor.Unbind();
         await _accepting.ConfigureAwait(false);
-        for (var left = backlogTime; left >= BacklogPause && DismissAllButBacklogs(); left -= BacklogPause)
+        for (var pauses = 0; readsBacklogs && pauses < MaxBacklogPauses && DismissAllButBacklogs(); pauses++)
         {
             await Task.Delay(BacklogPause, _options.TimeProvider).ConfigureAwait(false);
         }

@@ -20,7 +20,6 @@ internal sealed class ClientHandover(Cluster cluster, KafkaListeners listeners, 
     /// <summary>The longest wait for the revocation. Without it, other brokers would send the clients back.</summary>
     private static readonly TimeSpan RevocationTimeout = TimeSpan.FromSeconds(1.5);
 
-    private static readonly TimeSpan BacklogTime = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(25);
     private static readonly TimeSpan MaxCatalogAge = TimeSpan.FromMilliseconds(400);
 
@@ -40,7 +39,7 @@ internal sealed class ClientHandover(Cluster cluster, KafkaListeners listeners, 
         // A redirect would lead back here, until the closed port makes the load balancer choose another broker.
         foreach (var shared in listeners.All.Where(one => cluster.SharesAddress(one.Listener.Name)))
         {
-            await shared.BeginStopAsync(BacklogTime);
+            await shared.BeginStopAsync(readsBacklogs: true);
         }
 
         var redirects = listeners.Redirects;
