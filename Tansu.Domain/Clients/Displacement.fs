@@ -35,7 +35,7 @@ type Holding<'Item> = {
 /// The greatest weight that a holder has lately had at the limit.
 [<Struct>]
 type FormerWeight = {
-    /// That weight.
+    /// The weight.
     PeakWeight: int64
     /// The last time at which the holder had it.
     PeakAtMs: int64
