@@ -187,7 +187,7 @@ internal sealed class S3Client : IAsyncDisposable
 
     /// <summary>Waits for the beginning of a reply. Twins race only so far, and so need no buffers.</summary>
     private Task<ObjectReply> BeginGetAsync(string key, long position, long bytes, CancellationToken token) =>
-        _hedger is null || BackgroundTraffic.IsWorthWaiting(bytes)
+        _hedger is null
             ? _server.GetAsync(key, position, bytes, token)
             : _hedger.ReadAsync(
                 bytes < long.MaxValue ? bytes : 0, own => _server.GetAsync(key, position, bytes, own), token);

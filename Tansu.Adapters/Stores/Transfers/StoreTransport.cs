@@ -71,7 +71,7 @@ internal sealed class StoreTransport(TimeSpan timeout, TimeProvider clock)
 
         using var transfer = new Transfer(slot, timeout + request.ServerTime, direction.Drops.For(request.Key), clock)
         {
-            ExpectsSilence = request.ServerTime > TimeSpan.Zero || BackgroundTraffic.IsWorthWaiting(request.Bytes),
+            ExpectsSilence = request.ServerTime > TimeSpan.Zero,
         };
         using var link = token.UnsafeRegister(static own => ((Transfer)own!).Cancel(), transfer);
         Transfer.Current = transfer;

@@ -1,4 +1,3 @@
-using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
 
@@ -40,7 +39,7 @@ internal sealed class ChunkStream(CompactionScope scope, CancellationToken token
             }
         }
 
-        var loaded = await ScanAsync([.. wanted.Select(static one => one.Chunk)], _memory, LimitBytes / 2);
+        var loaded = await scope.LoadAsync([.. wanted.Select(static one => one.Chunk)], _memory, LimitBytes / 2, token);
         foreach (var ((key, chunk), bytes) in wanted.Zip(loaded))
         {
             _held[(key, chunk.BaseOffset)] = bytes;
@@ -107,7 +106,7 @@ internal sealed class ChunkStream(CompactionScope scope, CancellationToken token
                     }
 
                     var memory = new ScratchMemory(scope.Memory);
-                    loading.Enqueue((ScanAsync(chunks[next..end], memory, bytes), memory, bytes));
+                    loading.Enqueue((scope.LoadAsync(chunks[next..end], memory, bytes, token), memory, bytes));
                     next = end;
                 }
 
@@ -128,12 +127,6 @@ internal sealed class ChunkStream(CompactionScope scope, CancellationToken token
                 memory.Dispose();
             }
         }
-    }
-
-    private async Task<LoadedChunk[]> ScanAsync(Chunk[] chunks, ScratchMemory memory, long readBytes)
-    {
-        BackgroundTraffic.BeginScan();
-        return await scope.LoadAsync(chunks, memory, readBytes, token);
     }
 
     private (int End, long Bytes) EndOfWindow(Chunk[] chunks, int first)

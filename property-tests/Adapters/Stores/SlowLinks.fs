@@ -171,22 +171,6 @@ let private progressing =
                 Expect.equal read bytes[..99_999] "the download"
             })
 
-let private scanning =
-    relayed "a late read of a scan is neither hedged nor repeated" (StoreOptions(Hedges = true)) (fun mock _ store ->
-        task {
-            do! put store "a" (content 1 300_000)
-            mock.Forget()
-
-            mock.Rule <-
-                fun _ ->
-                    Threading.Thread.Sleep 4000
-                    S3Mock.Serve
-
-            BackgroundTraffic.BeginScan()
-            let! _ = readBlob store.Blobs "a" 0L 300_000
-            Expect.hasLength mock.Requests 1 "requests"
-        })
-
 /// Without detection, a dropped connection would stall for this timeout.
 let private patient = StoreOptions(RequestTimeout = TimeSpan.FromMinutes 2.0)
 
@@ -285,6 +269,5 @@ let tests =
         relayed "a dropped pool of S3 fails no write" patient (fun _ -> survivesDrop)
         retiredConnection
         Tier.all progressing
-        Tier.all scanning
         Tier.all partialFetch
     ]
