@@ -11,7 +11,7 @@ type ExpirySkips = {
     LastMs: int64
     /// The number of such commits with less than `Stall.AfterMs` between them.
     InARow: int
-    /// The number of all such commits.
+    /// The number of such commits that have skipped records.
     Times: int
     /// The estimate of the skipped offsets.
     Count: int64
@@ -117,16 +117,20 @@ module Expiry =
                     1
 
             let lost =
-                if nowMs - skips.RunSinceMs < StartingMs then
-                    0L
-                elif pace >= JumpFactor * known.Pace then
+                if pace >= JumpFactor * known.Pace then
                     step - int64 (float step * known.Pace / pace)
                 elif inARow >= RepeatedSkips then
                     min next.Committed start - known.Committed
                 else
                     0L
 
-            { skips with LastMs = nowMs; InARow = inARow; Times = skips.Times + 1; Count = skips.Count + lost }
+            {
+                skips with
+                    LastMs = nowMs
+                    InARow = inARow
+                    Times = skips.Times + sign lost
+                    Count = skips.Count + (if nowMs - skips.RunSinceMs < StartingMs then 0L else lost)
+            }
 
         {
             next with
