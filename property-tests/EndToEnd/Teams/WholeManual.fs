@@ -90,7 +90,7 @@ let private foreignSchemas (cluster: Cluster) =
     for _, field in subjects do
         Expect.equal (columns.Contains field, preview.Contains field) (field <> "secret", field <> "secret") field
 
-    Expect.stringContains reasons "need an ACL for Describe" "the reason"
+    Expect.stringContains reasons "needs an ACL for Describe" "the reason"
     Expect.isFalse (reasons.Contains "secret" || reasons.Contains "shop.") reasons
 
 /// Runs a guide's blocks with names of their own, except for those that start a broker. Returns the output.

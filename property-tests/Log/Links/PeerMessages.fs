@@ -112,6 +112,7 @@ let private surveyQuestions (random: Random) =
         any<SurveyQuestion.Connections> id random
         SurveyQuestion.Warnings()
         SurveyQuestion.Cost()
+        SurveyQuestion.Fetches()
         SurveyQuestion.Support()
         any<SurveyQuestion.Close> id random
     ]

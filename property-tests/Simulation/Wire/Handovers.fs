@@ -226,7 +226,8 @@ let private backlogWithoutAcks (fleet: Fleet) =
         fleet.Start 1
         do! fleet.Sleep 5000
         let! fetched = fetch (fleet.Connect 1)
-        Expect.equal fetched.Responses[0].Partitions[0].HighWatermark (int64 count) "stored records"
+        let stored = fetched.Responses[0].Partitions[0]
+        Expect.equal (stored.ErrorCode, stored.HighWatermark) (ErrorCode.None, int64 count) "stored records"
     }
 
 let private stopTogether (numbers: int list) (idleMs: int) (withinMs: int) (fleet: Fleet) =
