@@ -225,9 +225,10 @@ let private backlogWithoutAcks (fleet: Fleet) =
         fleet.Disturb Faults.none
         fleet.Start 1
         do! fleet.Sleep 5000
-        let! fetched = fetch (fleet.Connect 1)
-        let stored = fetched.Responses[0].Partitions[0]
-        Expect.equal (stored.ErrorCode, stored.HighWatermark) (ErrorCode.None, int64 count) "stored records"
+        let latest = Requests.listOffsets false "t" 0 -1L
+        let! listed = (fleet.Connect 1).Send<_, ListOffsetsResponse>(timeout, 6, latest)
+        let stored = listed.Topics[0].Partitions[0]
+        Expect.equal (stored.ErrorCode, stored.Offset) (ErrorCode.None, int64 count) "stored records"
     }
 
 let private stopTogether (numbers: int list) (idleMs: int) (withinMs: int) (fleet: Fleet) =
