@@ -101,7 +101,7 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
 
                 displaced = found[0];
                 _admitted.Remove(displaced, out var loser);
-                _former = _former.Remove(loser![0]).Remove(loser[1]);
+                _former = Displacement.displaced(loser![0], Displacement.displaced(loser[1], _former));
             }
 
             _newcomers.Remove(connection);

@@ -157,7 +157,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
         var all = Displacement.census(_sessions.Values.Select(PlaceOf).ToArray());
         _former = Displacement.remember(clock.GetUtcNow().ToUnixTimeMilliseconds(), all, all, _former);
         displaced = Displacement.find(_former, all, [holder], sharedNames: 0, growth, needed);
-        _former = displaced is [var loser, ..] ? _former.Remove(loser.Holder) : _former;
+        _former = displaced is [var loser, ..] ? Displacement.displaced(loser.Holder, _former) : _former;
         Array.ForEach(displaced, Remove);
         return displaced.Length > 0;
     }

@@ -39,7 +39,7 @@ type FormerWeight = {
     PeakWeight: int64
     /// The last time at which the holder had it.
     PeakAtMs: int64
-    /// The time at which the holder grew to it. Taking places back is no growth.
+    /// The time of the holder's last growth. Taking places back, or adding a few, is no growth.
     GrownAtMs: int64
 }
 
@@ -81,14 +81,13 @@ module Displacement =
     let private formerOf (name: string) (former: Map<string, FormerWeight>) =
         former.TryFind name |> Option.fold (fun _ one -> one.PeakWeight) 0L
 
-    /// Notes the weights of a holding's large parts, which they may take back after a restart. The caller removes a
-    /// holder that it displaces.
+    /// Notes the weights of a holding's large parts, which they may take back after a restart.
     let remember (nowMs: int64) (all: Holding<'Item>) (holding: Holding<'Item>) (former: Map<string, FormerWeight>) =
         let note (former: Map<string, FormerWeight>) one =
             match former.TryFind one.HolderName with
             | Some known when one.Weight < known.PeakWeight -> former
-            | Some known when one.Weight = known.PeakWeight ->
-                former.Add(one.HolderName, { known with PeakAtMs = nowMs })
+            | Some known when known.PeakWeight = 0L || one.Weight < known.PeakWeight + shareOf all ->
+                former.Add(one.HolderName, { known with PeakWeight = one.Weight; PeakAtMs = nowMs })
             | _ when one.Weight <= shareOf all -> former
             | _ ->
                 let grownAtMs = nowMs - one.NewestAgeMs
@@ -96,6 +95,10 @@ module Displacement =
 
         let recent = former |> Map.filter (fun _ one -> nowMs - one.PeakAtMs < restartMs)
         Array.fold note recent holding.Parts.Value
+
+    /// Keeps a displaced holder from taking its places back.
+    let displaced (name: string) (former: Map<string, FormerWeight>) =
+        former.Change(name, Option.map (fun one -> { one with PeakWeight = 0L }))
 
     let private suspectAmong (former: Map<string, FormerWeight>) (all: Holding<'Item>) (parts: Holding<'Item>[]) =
         let growthOf one =
@@ -147,8 +150,9 @@ module Displacement =
                 let victim =
                     parts |> Array.maxBy (fun one -> min one.IdleWeight (one.Weight - share))
 
-                // A healthy team can pause, so even its idle places go only to a smaller holder.
-                let kept = max share (weight + growth)
+                // A healthy team can pause, so even its idle places go only to a smaller or a returning holder.
+                let isReturning = weight < formerOf names[depth] former
+                let kept = if isReturning then share else max share (weight + growth)
                 let spare = min (victim.Weight - kept) (victim.IdleWeight - idleWeight - growth)
                 victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)
 

@@ -98,6 +98,23 @@ let tests =
             let lost = losersAfter former (place "mail" 0L 0L) 0 restarted
             Expect.equal lost [ "ads", 8 ] "lost")
 
+        testCase "a larger team takes its places back from an idle leak" (fun () ->
+            let former = remember 0L (steady "shop" 45 1000L @ idle "ads" 19 30_000L) Map.empty
+            let places = steady "shop" 36 1000L @ idle "ads" 28 30_000L
+            Expect.equal (losersAfter former (place "shop" 0L 0L) 0 places) [ "ads", 9 ] "lost")
+
+        testCase "a leak stays the suspect if it is displaced, and if a team adds one place" (fun () ->
+            let places = place "shop" 10L 0L :: steady "shop" 20 1000L @ busy "ads" 43
+
+            let former =
+                Map.empty
+                |> remember 4_000_000L (steady "shop" 20 1000L @ busy "ads" 44)
+                |> Displacement.displaced "ads"
+                |> remember 4_060_000L places
+
+            let all = Displacement.census (Array.ofList places)
+            Expect.equal (Displacement.suspect former all all).HolderName "ads" "the cause")
+
         testCase "a busy leak takes nothing from a smaller team that pauses" (fun () ->
             Expect.isEmpty (losersTo "ads" (steady "shop" 20 70_000L @ busy "ads" 44)) "displaced")
 
