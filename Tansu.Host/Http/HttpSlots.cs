@@ -43,6 +43,7 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
     private readonly SemaphoreSlim _first = new(1);
     private readonly Lock _lock = new();
     private readonly Dictionary<HttpSlot, Action?> _slots = [];
+    private readonly HashSet<HttpSlot> _waiting = [];
     private string? _lastHolder;
     private long? _sharedAt;
     private long _servedAt = clock.GetTimestamp();
@@ -55,13 +56,40 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
     public async Task<HttpSlot> TakeAsync(IPAddress address, CancellationToken cancellationToken)
     {
         var slot = new HttpSlot(address, clock) { OnIdentified = NoteHolder };
+        lock (_lock)
+        {
+            _waiting.Add(slot);
+        }
+
+        try
+        {
+            await WaitForFreeAsync(cancellationToken);
+        }
+        finally
+        {
+            lock (_lock)
+            {
+                _waiting.Remove(slot);
+            }
+        }
+
+        lock (_lock)
+        {
+            _slots.Add(slot, null);
+        }
+
+        return slot;
+    }
+
+    private async Task WaitForFreeAsync(CancellationToken cancellationToken)
+    {
         await _first.WaitAsync(cancellationToken);
         try
         {
             for (var time = TimeSpan.Zero; !await _free.WaitAsync(time, cancellationToken); time = CheckInterval)
             {
                 var count = time == TimeSpan.Zero ? 1 : LateEvictions;
-                while (count > 0 && TryEvict(slot.Holder))
+                while (count > 0 && TryEvict())
                 {
                     count--;
                 }
@@ -71,13 +99,6 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
         {
             _first.Release();
         }
-
-        lock (_lock)
-        {
-            _slots.Add(slot, null);
-        }
-
-        return slot;
     }
 
     /// <summary>Sets the way to close a slot's connection if its client stalls.</summary>
@@ -122,7 +143,7 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
         }
     }
 
-    private bool TryEvict(string newcomer)
+    private bool TryEvict()
     {
         HttpSlot? chosen;
         Action? abort;
@@ -132,14 +153,14 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
             counts = _slots.Keys.CountBy(static slot => slot.Holder).ToDictionary();
             var isShared = _sharedAt is { } at && clock.GetElapsedTime(at) < SharedFor;
             var most = counts.Values.DefaultIfEmpty().Max();
+            string[] waiters = [.. _waiting.Select(static slot => slot.Holder).Distinct().Take(2)];
+            bool DelaysOthers(HttpSlot slot) => slot.Wait == HttpWait.Client && waiters.Any(one => one != slot.Holder);
             var stall = clock.GetElapsedTime(_servedAt);
             int CountOf(HttpSlot slot) => counts.GetValueOrDefault(slot.Holder);
 
             // Many clients with a few requests each are ordinary load, which only has to queue.
             TimeSpan PatienceWith(HttpSlot slot) =>
-                (isShared || (slot.Wait == HttpWait.Client && slot.Holder != newcomer)) && most > limit / 4
-                    ? StallTime
-                    : LoneUserGrace;
+                (isShared || DelaysOthers(slot)) && most > limit / 4 ? StallTime : LoneUserGrace;
             chosen = _slots.Keys
                 .Where(slot => !slot.IsEvicted && slot.Wait switch
                 {
