@@ -98,8 +98,16 @@ type TableSubjects(policy: AclPolicy, security: SecurityState, owner: TableOwner
     let isOfOriginal (subject: string) =
         let name = SubjectName.topicOf subject
 
+        // A user who may read all topics would open every subject.
+        let readsOriginal reader =
+            may Operation.Read name reader
+            && not (
+                acls.Value
+                |> Array.exists (fun acl -> isForAllTopics acl && acl.Entry.Principal = reader)
+            )
+
         topic.EndsWith("." + name, System.StringComparison.Ordinal)
-        && Set.exists (may Operation.Read name) readers.Value
+        && Set.exists readsOriginal readers.Value
 
     /// Whether the table may use a schema that these subjects have.
     member _.MayUse(subjects: string seq) =

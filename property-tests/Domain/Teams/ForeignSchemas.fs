@@ -83,6 +83,9 @@ let private withheld = [
     "an operator with ACLs for all topics", [ ads; shop; allow "ops" Operation.All "*" ], foreign
     "an on-call engineer, who creates no topics", [ ads; shop; allow "oncall" Operation.Write "*" ], "shop.Order"
     "a topic that is only named like a mirror", [ ads; allow "shop" Operation.All "events" ], "events-value"
+    "a mirror's name beside an auditor",
+    [ ads; allow "shop" Operation.All "events"; allow "audit" Operation.Read "*" ],
+    "events-value"
     "a super user with an ACL", [ ads; shop; allow "root" Operation.Write "ads." ], foreign
     "a denied grant", [ ads; shop; grant; denying grant ], foreign
 ]
