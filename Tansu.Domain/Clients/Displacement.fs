@@ -26,8 +26,8 @@ type Holding<'Item> = {
     Weight: int64
     /// The weight of the idle places.
     IdleWeight: int64
-    /// The age of the newest place.
-    NewestAgeMs: int64
+    /// The median age of the places, which a few restarts do not change.
+    MedianAgeMs: int64
     /// The same places by their holders' next name.
     Parts: Lazy<Holding<'Item>[]>
 }
@@ -41,6 +41,8 @@ type FormerWeight = {
     PeakAtMs: int64
     /// The time of the holder's last growth. Taking places back, or adding a few, is no growth.
     GrownAtMs: int64
+    /// Whether the holder was the likely cause while it had that weight.
+    WasSuspect: bool
 }
 
 /// Decides whose connections or share sessions give way when a broker has too many (decision 0096).
@@ -64,7 +66,12 @@ module Displacement =
         Places = places
         Weight = places |> Array.sumBy _.PlaceWeight
         IdleWeight = places |> Array.sumBy (fun one -> if isIdle one then one.PlaceWeight else 0L)
-        NewestAgeMs = places |> Array.fold (fun age one -> min age one.AgeMs) System.Int64.MaxValue
+        MedianAgeMs =
+            places
+            |> Array.map _.AgeMs
+            |> Array.sort
+            |> Array.tryItem (places.Length / 2)
+            |> Option.defaultValue 0L
         Parts =
             lazy
                 (places
@@ -81,21 +88,6 @@ module Displacement =
     let private formerOf (name: string) (former: Map<string, FormerWeight>) =
         former.TryFind name |> Option.fold (fun _ one -> one.PeakWeight) 0L
 
-    /// Notes the weights of a holding's large parts, which they may take back after a restart.
-    let remember (nowMs: int64) (all: Holding<'Item>) (holding: Holding<'Item>) (former: Map<string, FormerWeight>) =
-        let note (former: Map<string, FormerWeight>) one =
-            match former.TryFind one.HolderName with
-            | Some known when one.Weight < known.PeakWeight -> former
-            | Some known when known.PeakWeight = 0L || one.Weight < known.PeakWeight + shareOf all ->
-                former.Add(one.HolderName, { known with PeakWeight = one.Weight; PeakAtMs = nowMs })
-            | _ when one.Weight <= shareOf all -> former
-            | _ ->
-                let grownAtMs = nowMs - one.NewestAgeMs
-                former.Add(one.HolderName, { PeakWeight = one.Weight; PeakAtMs = nowMs; GrownAtMs = grownAtMs })
-
-        let recent = former |> Map.filter (fun _ one -> nowMs - one.PeakAtMs < restartMs)
-        Array.fold note recent holding.Parts.Value
-
     /// Keeps a displaced holder from taking its places back.
     let displaced (name: string) (former: Map<string, FormerWeight>) =
         former.Change(name, Option.map (fun one -> { one with PeakWeight = 0L }))
@@ -104,7 +96,7 @@ module Displacement =
         let growthOf one =
             match former.TryFind one.HolderName with
             | Some known -> known.GrownAtMs
-            | None -> -one.NewestAgeMs
+            | None -> -one.MedianAgeMs
 
         let large = parts |> Array.filter (fun one -> one.Weight > shareOf all)
 
@@ -117,6 +109,40 @@ module Displacement =
     /// mostly idle, or else the last one to grow. The largest part may be healthy, so its size counts only at last.
     let suspect former (all: Holding<'Item>) (holding: Holding<'Item>) =
         suspectAmong former all holding.Parts.Value
+
+    /// Notes the weights of a holding's large parts, which they may take back after a restart.
+    let remember (nowMs: int64) (all: Holding<'Item>) (holding: Holding<'Item>) (former: Map<string, FormerWeight>) =
+        let cause = lazy (suspect former all holding).HolderName
+
+        let note (former: Map<string, FormerWeight>) one =
+            match former.TryFind one.HolderName with
+            | Some known when one.Weight < known.PeakWeight -> former
+            | Some known when known.PeakWeight = 0L || one.Weight < known.PeakWeight + shareOf all ->
+                former.Add(
+                    one.HolderName,
+                    {
+                        known with
+                            PeakWeight = one.Weight
+                            PeakAtMs = nowMs
+                            WasSuspect = (one.HolderName = cause.Value)
+                    }
+                )
+            | _ when one.Weight <= shareOf all -> former
+            | _ ->
+                let grownAtMs = nowMs - one.MedianAgeMs
+
+                former.Add(
+                    one.HolderName,
+                    {
+                        PeakWeight = one.Weight
+                        PeakAtMs = nowMs
+                        GrownAtMs = grownAtMs
+                        WasSuspect = (one.HolderName = cause.Value)
+                    }
+                )
+
+        let recent = former |> Map.filter (fun _ one -> nowMs - one.PeakAtMs < restartMs)
+        Array.fold note recent holding.Parts.Value
 
     /// Takes the longest idle places and then the newest, until they free enough without exceeding what may be lost.
     let private take needed spare (isAllowed: Place<'Item> -> bool) (victim: Holding<'Item>) =
@@ -151,7 +177,10 @@ module Displacement =
                     parts |> Array.maxBy (fun one -> min one.IdleWeight (one.Weight - share))
 
                 // A healthy team can pause, so even its idle places go only to a smaller or a returning holder.
-                let isReturning = weight < formerOf names[depth] former
+                let isReturning =
+                    Map.tryFind names[depth] former
+                    |> Option.exists (fun (one: FormerWeight) -> weight < one.PeakWeight && not one.WasSuspect)
+
                 let kept = if isReturning then share else max share (weight + growth)
                 let spare = min (victim.Weight - kept) (victim.IdleWeight - idleWeight - growth)
                 victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)

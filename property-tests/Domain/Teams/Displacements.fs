@@ -115,6 +115,15 @@ let tests =
             let all = Displacement.census (Array.ofList places)
             Expect.equal (Displacement.suspect former all all).HolderName "ads" "the cause")
 
+        testCase "a leak that returns takes nothing from a smaller team that pauses" (fun () ->
+            let former = remember 0L (steady "shop" 8 1000L @ busy "ads" 56) Map.empty
+            let places = steady "shop" 24 70_000L @ busy "ads" 40
+            Expect.isEmpty (losersAfter former (place "ads" 0L 0L) 0 places) "displaced")
+
+        testCase "a team that reaches the limit with a few new pods is not the suspect" (fun () ->
+            let deploying = List.replicate 5 (place "shop" 10L 0L) @ steady "shop" 19 1000L
+            Expect.equal (suspectOf (deploying @ busy "ads" 40)) "ads" "the cause")
+
         testCase "a busy leak takes nothing from a smaller team that pauses" (fun () ->
             Expect.isEmpty (losersTo "ads" (steady "shop" 20 70_000L @ busy "ads" 44)) "displaced")
 
