@@ -101,10 +101,13 @@ type TableSubjects(policy: AclPolicy, security: SecurityState, owner: TableOwner
         // A user who may read all topics would open every subject.
         let readsOriginal reader =
             may Operation.Read name reader
-            && not (
-                acls.Value
-                |> Array.exists (fun acl -> isForAllTopics acl && acl.Entry.Principal = reader)
-            )
+            && acls.Value
+               |> Array.exists (fun acl ->
+                   acl.Entry.Principal = reader
+                   && acl.Entry.Permission = PermissionType.Allow
+                   && Acl.isAbout Operation.Read acl.Entry
+                   && Acl.covers name acl.Resource
+                   && not (isForAllTopics acl))
 
         topic.EndsWith("." + name, System.StringComparison.Ordinal)
         && Set.exists readsOriginal readers.Value

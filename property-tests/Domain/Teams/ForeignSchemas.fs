@@ -65,6 +65,14 @@ let private used = [
     "a record type that a shared pipeline writes", [ ads; shop; pipeline ], "shop.Order"
     "a topic without a team that a shared pipeline writes", [ ads; shop; pipeline ], "pg.users-value"
     "a mirror whose reader has the original", [ ads; consumer; allow "consumer" Operation.All "events" ], "events-value"
+    "a mirror whose reader may also describe all topics",
+    [
+        ads
+        consumer
+        allow "consumer" Operation.All "events"
+        allow "consumer" Operation.Describe "*"
+    ],
+    "events-value"
     "the topic's subject in a context", [ ads; shop ], ":.eu:ads.events-value"
     "the subject of the topic's origin", [ ads; shop ], "shop.restored-key"
     "a subject that the settings select", [ ads; shop ], "shop.chosen-value"
