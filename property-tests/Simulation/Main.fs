@@ -14,6 +14,7 @@ let tests () = [
     Tier.ci Simulation.Handovers.tests
     Tier.ci Simulation.RemoteCoordinators.tests
     JobQueue.background (Tier.ci Simulation.Elasticity.tests)
+    JobQueue.background Simulation.Pacing.Grid.tests
 ]
 
 let commands () =
@@ -29,6 +30,7 @@ let commands () =
         Simulation.Handovers.command, Simulation.Handovers.check
         Simulation.RemoteCoordinators.command, Simulation.RemoteCoordinators.check
         Simulation.Elasticity.command, Simulation.Elasticity.check
+        Simulation.Pacing.Grid.command, Simulation.Pacing.Grid.checkAll
     ]
 
 [<EntryPoint>]

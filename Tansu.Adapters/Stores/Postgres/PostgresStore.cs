@@ -38,7 +38,9 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
     public string Description => _connections.Description;
 
     /// <inheritdoc/>
-    public StoreLimits Limits { get; } = new(8 * 1024 * 1024, TimeSpan.Zero)
+    public StoreLimits Limits => DatabaseLimits;
+
+    internal static StoreLimits DatabaseLimits { get; } = new(8 * 1024 * 1024, TimeSpan.Zero)
     {
         ReadAheadBytes = 1024 * 1024,
         DefaultNodeLease = TimeSpan.FromSeconds(9),
