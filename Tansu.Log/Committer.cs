@@ -40,7 +40,7 @@ internal sealed class Committer<TState, TCommand, TEvent, TReply>(
             {
                 Publish(round, commitId, begun, head.Length);
                 reader.Prove(order);
-                options.EntrySize.Note(inline.Length, options.TimeProvider.GetElapsedTime(begun));
+                options.SlowWrites?.Note(options.Speed());
                 waiting.Returning.NoteAnswered(round.Decided, turn.UsualCommit);
                 Reply(round, head, inline);
                 NoteCommit(round, begun, head.Length + written.Sum(static payload => (long)payload.Length));

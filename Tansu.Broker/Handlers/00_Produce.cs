@@ -169,16 +169,14 @@ internal sealed class ProduceHandler(
     /// <summary>Times a request out unsent. Later batches of its connection must not take its place.</summary>
     private ProduceResponse? RejectAsOverloaded(RequestContext context, ProduceRequest request)
     {
-        const string Reason =
-            "The produce rate exceeds the available bandwidth to storage, or the store is not responding. "
-            + "Check `tansu cluster` for an outage. Otherwise reduce the rate, enable compression, or add bandwidth.";
+        var reason = recordAccess.ProduceWindow!.DescribeOverload();
         context.Connection.Commands.Break();
         if (recordAccess.MayLog("produce requests that timed out before their upload"))
         {
-            recordAccess.Log.Warning("A produce request timed out before its upload. {Reason:l}", Reason);
+            recordAccess.Log.Warning("A produce request timed out before its upload. {Reason:l}", reason);
         }
 
-        return Answer(context, request, RefuseAll(request, ErrorCode.RequestTimedOut, Reason));
+        return Answer(context, request, RefuseAll(request, ErrorCode.RequestTimedOut, reason));
     }
 
     private static int BatchesOf(ProduceRequest request)

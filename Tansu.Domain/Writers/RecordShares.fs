@@ -57,16 +57,6 @@ module RecordShares =
     [<Literal>]
     let SmallEntryBytes = 1_048_576
 
-    /// The payload limit of entries after a write to the store. An entry should take half a second at most, because
-    /// peers fence a writer that is silent for two. A small write that was quick says nothing about the bandwidth.
-    let entryBytes (before: int) (written: int64) (took: System.TimeSpan) =
-        let share = 500.0 / max 1.0 took.TotalMilliseconds
-
-        if written > int64 SmallEntryBytes || (written > int64 PushedBytes && share < 1.0) then
-            int (System.Math.Clamp(float written * share, float SmallEntryBytes, 1e9))
-        else
-            before
-
     /// The size of the objects in which records that arrive at this rate are uploaded concurrently; 0 if they go into
     /// the entries. Entries are written one at a time, on one connection of about 80 MB/s. From 24 MiB/s on, their
     /// transfer adds more latency than a second PUT does. An object fills in 1/32 s, and 2 MiB still transfer quickly.

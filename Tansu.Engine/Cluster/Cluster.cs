@@ -96,6 +96,7 @@ public sealed class Cluster : IAsyncDisposable
             ? null
             : new(blobs!, measures, ignoresFull, options.TimeProvider, _runner.Stopping(Stage.Lease));
         LogStoreMonitor = MonitorOf(store.FirstBlobs, store.Measures, ignoresFull: true);
+        logs.ReplicaOptions.SlowWrites?.Probe = LogStoreMonitor?.ProbeWriteAsync;
         DataStoreMonitor = MonitorOf(store.Data, store.Data?.Measures, ignoresFull: false);
         LostBrokers = new(
             () => Peers!.Linked.Select(static peer => peer.Card).Append(Peers.Self), options.TimeProvider);

@@ -79,6 +79,7 @@ internal static class ClusterOpener
             InlinePayloadBytes = Math.Min(store.Limits.InlinePayloadBytes, maxBytes),
             DataObjectBytes = Math.Min(store.Limits.DataObjectBytes, maxBytes),
             EntryBacklog = store.Limits.EntryBacklog,
+            Speed = () => store.Speed,
             ShardCount = () => identity.ShardCount + (known?.Current.State.AddedShards ?? 0),
             MaxHeadBytes = options.MaxHeadBytes,
             MaxBatchesPerEntry = options.MaxBatchesPerEntry,
@@ -107,9 +108,9 @@ internal static class ClusterOpener
             OnSnapshot = bytes => options.OnSnapshot?.Invoke(bytes * identity.ShardCount),
         });
 
-        if (replicaOptions is { EntryBacklog: not null, Peers: { } linked })
+        if (store.Limits.EntryBacklog is not null)
         {
-            replicaOptions.EntrySize.ShareWith(linked);
+            replicaOptions = replicaOptions with { SlowWrites = new(replicaOptions.Peers) };
         }
 
         // The entries of an object store are large, and should still fit into reused memory.

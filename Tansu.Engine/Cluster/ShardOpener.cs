@@ -167,9 +167,8 @@ internal sealed class ShardOpener(
             ClaimLease = ClaimLease(options.PassInterval),
             UrgentClaimLease = store.Limits.IsShared ? ClaimLease(TimeSpan.Zero) : TimeSpan.Zero,
             IsUrgent = () => replicaOptions.StateBudget.IsIndexLarge,
-            SlowWrites = () => store is { Limits.EntryBacklog: not null, Data: null }
-                ? replicaOptions.EntrySize.SlowWrites
-                : 0,
+            SlowWrites = () => store.Data is null ? replicaOptions.SlowWrites?.Count ?? 0 : 0,
+            Speed = replicaOptions.Speed,
             Guard = () => Clock.Guard,
             OnProgress = options.OnCompacted,
             StoreClock = options.StoreClock,

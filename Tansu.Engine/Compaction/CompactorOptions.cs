@@ -1,5 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Domain;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Engine.Compaction;
 
@@ -91,6 +92,9 @@ public sealed record CompactorOptions
 
     /// <summary>Returns a count that grows while producers saturate the database that takes the segments.</summary>
     public Func<long> SlowWrites { get; init; } = static () => 0;
+
+    /// <inheritdoc cref="Adapters.Stores.IStore.Speed"/>
+    public Func<Speed> Speed { get; init; } = static () => SpeedModule.unknown;
 
     /// <summary>
     /// Replaces <see cref="ClaimLease"/> while compaction is urgent: the other broker may be dead, or have more memory.

@@ -12,10 +12,8 @@ public sealed class StoreMonitor
         var probes = new StoredKeys(blobs, blobs, clock);
         stopping.Register(probes.Stop);
         Reads = new(measures.Reads, () => probes.ProbeAsync(isWrite: false, stopping), clock);
-        Writes = new(measures.Writes, () => probes.ProbeAsync(isWrite: true, stopping), clock)
-        {
-            IgnoresFull = ignoresFull,
-        };
+        ProbeWriteAsync = () => probes.ProbeAsync(isWrite: true, stopping);
+        Writes = new(measures.Writes, ProbeWriteAsync, clock) { IgnoresFull = ignoresFull };
     }
 
     /// <summary>The state of reads and listings.</summary>
@@ -29,6 +27,9 @@ public sealed class StoreMonitor
 
     /// <summary>Whether the store is failing, or its latest read has failed. A verdict takes some seconds.</summary>
     public bool IsSuspect => IsFailing || Reads.HasLatestFailed;
+
+    /// <summary>Writes one byte, and returns whether the store has answered.</summary>
+    internal Func<Task<bool>> ProbeWriteAsync { get; }
 
     /// <summary>Evaluates the requests, and returns whether a verdict changed. Call it once per second.</summary>
     public bool Sample() => Reads.Sample() | Writes.Sample();

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
@@ -11,34 +12,44 @@ public sealed class ProduceWindow
     /// <summary>Two full entries, one in flight and one waiting, keep a log of a database busy.</summary>
     private const long BytesPerShard = 16 * 1024 * 1024;
 
-    /// <summary>A distant database may have the bytes in flight that this rate needs for one round trip.</summary>
-    private const double DistantBytesPerSecond = 80e6;
+    /// <summary>A burst to a distant database may have the bytes that this rate needs for one round trip.</summary>
+    private const double BurstBytesPerSecond = 80e6;
 
-    /// <summary>The part of its timeout that a request to a database keeps for its commit.</summary>
+    /// <summary>A request may wait for the upload and the entry in flight, and for its own two.</summary>
+    private const int RoundTripsPerRequest = 4;
+
+    /// <summary>The part of its timeout that a request to a near database keeps for its commit.</summary>
     private static readonly TimeSpan CommitTime = TimeSpan.FromSeconds(3);
 
     /// <summary>A quarter of the producers' default timeout.</summary>
     private static readonly TimeSpan ObjectStoreBacklog = TimeSpan.FromSeconds(7);
 
+    private readonly ReplicaOptions _options;
     private readonly TransferWindow _window;
-    private readonly bool _isOfDatabase;
 
     private ProduceWindow(TimeSpan backlog, ReplicaOptions options)
     {
-        // A database responds so quickly that one burst through a traffic shaper looks like a fast link. It may also
-        // become slow at once, when its disk has used up its burst credits.
-        double MaxBytes(double recentBytes) =>
-            Math.Min(UnprovenBytes + recentBytes, (options.ShardCount() + 1) * BytesPerShard);
-
-        double MinBytes() => Math.Min(options.EntrySize.RoundTrip.TotalSeconds * DistantBytesPerSecond, BytesPerShard);
-
-        _isOfDatabase = options.DataObjectBytes == 0;
-        _window = new(backlog + (2 * options.CommitInterval), initialBytes: 0, options.TimeProvider)
+        _options = options;
+        _window = new(options.TimeProvider)
         {
-            MaxBytes = _isOfDatabase ? MaxBytes : null,
-            MinBytes = _isOfDatabase ? MinBytes : null,
+            Horizon = () => (backlog + LateBacklog + (2 * options.CommitInterval)).TotalSeconds,
+            Latency = () => RoundTripsPerRequest * RoundTrip,
+            InitialBytes = () => IsOfDatabase ? BurstBytes : 0,
+            MaxBytes = IsOfDatabase ? MaxBytes : null,
         };
     }
+
+    private bool IsOfDatabase => _options.DataObjectBytes == 0;
+
+    private double RoundTrip => SpeedModule.allowedRoundTrip(_options.Speed());
+
+    /// <summary>
+    /// The further backlog of a late store. A database needs that of two entries, each of which takes six round trips.
+    /// Uploads to an object store overlap.
+    /// </summary>
+    private TimeSpan LateBacklog => TimeSpan.FromSeconds(Math.Min((IsOfDatabase ? 12 : 2) * RoundTrip, 10));
+
+    private double BurstBytes => Math.Min(RoundTrip * BurstBytesPerSecond, BytesPerShard);
 
     /// <summary>Creates the window for the store of these options; null for a local store.</summary>
     public static ProduceWindow? For(ReplicaOptions options) =>
@@ -51,20 +62,38 @@ public sealed class ProduceWindow
     /// which its requests should outlast if they can.
     /// </summary>
     public TimeSpan LongestWait(TimeSpan timeout) =>
-        _isOfDatabase && timeout > 2 * CommitTime ? timeout - CommitTime : timeout / 2;
+        CommitTime + LateBacklog is var kept && IsOfDatabase && timeout > 2 * kept
+            ? timeout - kept
+            : timeout / 2;
+
+    /// <summary>Says why requests find no room, and what the operator can do.</summary>
+    public string DescribeOverload() =>
+        _options.Speed() is var speed && SpeedModule.isLate(_options.InlinePayloadBytes, speed)
+            ? $"The store has a write latency of {speed.RoundTrip * 1000:F0} ms, which limits the produce rate, or it "
+                + "is not responding. Check `tansu cluster` for an outage. Otherwise check the store's load and "
+                + "distance, enable compression, or add shards."
+            : "The produce rate exceeds the available bandwidth to storage, or the store is not responding. Check "
+                + "`tansu cluster` for an outage. Otherwise reduce the rate, enable compression, or add bandwidth.";
 
     /// <summary>Requests room for a produce request; null if the request needs none.</summary>
     /// <param name="bytes">The request's length.</param>
     /// <param name="bypassesLogStore">Whether the records go to a data store.</param>
     public TransferWindow.Slot? Enter(int bytes, bool bypassesLogStore)
     {
-        if (_isOfDatabase && bypassesLogStore)
+        if (IsOfDatabase && bypassesLogStore)
         {
             return null;
         }
 
         // A database commits a small request in less time than the request would wait for its turn.
-        var mayPass = _isOfDatabase && bytes <= Allowance.SmallBytes;
-        return _window.Enter(bytes, mayPass ? TransferPriority.Commit : TransferPriority.Client);
+        var small = IsOfDatabase ? TransferPriority.Commit : TransferPriority.Small;
+        return _window.Enter(bytes, bytes <= Allowance.SmallBytes ? small : TransferPriority.Client);
     }
+
+    /// <summary>
+    /// A database responds so quickly that one burst through a traffic shaper looks like a fast link. It may also
+    /// become slow at once, when its disk has used up its burst credits.
+    /// </summary>
+    private double MaxBytes(double recentBytes) =>
+        Math.Min(Math.Max(UnprovenBytes + recentBytes, BurstBytes), (_options.ShardCount() + 1) * BytesPerShard);
 }

@@ -81,12 +81,15 @@ public sealed record ReplicaOptions
     /// <summary>The payload limit of an entry while brokers race, in bytes.</summary>
     public int SmallEntryBytes { get; init; } = RecordShares.SmallEntryBytes;
 
-    /// <summary>The speed of the store. All replicas of one broker share the object.</summary>
-    internal EntrySize EntrySize { get; init; } = new();
+    /// <inheritdoc cref="IStore.Speed"/>
+    public Func<Speed> Speed { get; init; } = static () => SpeedModule.unknown;
+
+    /// <summary>The slow writes to a database; null for other stores. All replicas of one broker share it.</summary>
+    internal SlowWrites? SlowWrites { get; init; }
 
     /// <summary><see cref="InlinePayloadBytes"/>, or less while an object store is slow.</summary>
     internal int EntryBytesNow =>
-        DataObjectBytes > 0 ? Math.Min(InlinePayloadBytes, EntrySize.MaxBytes) : InlinePayloadBytes;
+        DataObjectBytes > 0 ? Math.Min(InlinePayloadBytes, SpeedModule.objectBytes(Speed())) : InlinePayloadBytes;
 
     /// <summary>
     /// A linked writer that reports nothing for this long is passed over. It may have lost its way to the store.
@@ -94,7 +97,9 @@ public sealed record ReplicaOptions
     public TimeSpan WriterPatience { get; init; } = TimeSpan.FromSeconds(2);
 
     /// <summary><see cref="WriterPatience"/>, or more while the store is slow for this broker too.</summary>
-    internal TimeSpan PatienceNow => FitnessModule.patience(WriterPatience, Peers?.OwnWriteTime() ?? TimeSpan.Zero);
+    internal TimeSpan PatienceNow => FitnessModule.patience(
+        FitnessModule.patience(WriterPatience, Peers?.OwnWriteTime() ?? TimeSpan.Zero),
+        SpeedModule.recentLongWrite(TransferWindow.SecondsOf(TimeProvider), Speed()));
 
     /// <summary>
     /// The first polling interval while something waits for other brokers' entries. Without new entries it doubles up

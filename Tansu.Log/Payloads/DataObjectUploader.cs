@@ -48,10 +48,9 @@ internal sealed class DataObjectUploader(
         {
             try
             {
-                var begun = options.TimeProvider.GetTimestamp();
                 var target = content.BypassesLogStore ? options.BypassBlobs! : blobs;
                 await target.PutAsync(content.Name, Sequences.Of(content.Slices), cancellation.Token);
-                options.EntrySize.Note(content.Length, options.TimeProvider.GetElapsedTime(begun));
+                options.SlowWrites?.Note(options.Speed());
                 measures.Uploads.Record(content.Length);
                 return;
             }

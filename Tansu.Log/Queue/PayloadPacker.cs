@@ -1,4 +1,5 @@
 using Tansu.Adapters.Threads;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
 
@@ -68,7 +69,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
 
     /// <summary>The size of a full data object. A slow store or a high rate gets smaller ones.</summary>
     private int ObjectBytes => (int)Math.Min(
-        options.DataObjectBytes, _rate.IsHigh ? _rate.UploadBytes : 2L * options.EntrySize.MaxBytes);
+        options.DataObjectBytes, _rate.IsHigh ? _rate.UploadBytes : 2L * SpeedModule.objectBytes(options.Speed()));
 
     /// <summary>The loose bytes above which a commit uploads data objects first.</summary>
     private int InlineBytes => Math.Min(
@@ -231,12 +232,12 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     }
 
     /// <summary>
-    /// The payload of the next entry. A slow database gets half a second's worth, since peers fence a writer that is
-    /// silent for two. The first payload always fits.
+    /// The payload of the next entry. A slow database gets brief entries while peers could fence its writer. The first
+    /// payload always fits.
     /// </summary>
     private long EntryBytes()
     {
-        var bytes = options.EntrySize.DatabaseBytes;
+        var bytes = SpeedModule.databaseEntryBytes(options.Speed());
         if (bytes >= options.InlinePayloadBytes || options is not { EntryBacklog: not null, Peers.Linked.Count: > 0 })
         {
             return options.InlinePayloadBytes;

@@ -31,6 +31,7 @@ let tests =
         Auditing.tests
         Rooms.tests
         Writers.tests
+        SpeedLaws.tests
         AliasLaws.tests
         BalancingLaws.tests
         LifeCycles.tests

@@ -133,9 +133,19 @@ let tests =
             Expect.equal (machineUsesIn "Tansu.Broker") [] "use ITransport and the broker's TimeProvider"
         }
 
+        test "Tansu.Adapters uses no rule but the estimate of a store's speed" {
+            let rules = [
+                for user in Assembly.Load("Tansu.Adapters").GetTypes() do
+                    for used in usedBy user do
+                        if used.Assembly.GetName().Name = "Tansu.Domain" then
+                            used.Name
+            ]
+
+            Expect.equal (Set rules) (Set [ "Speed"; "SpeedModule" ]) "decide in Tansu.Log or Tansu.Engine"
+        }
+
         for project, unknown in
             [
-                "Tansu.Adapters", "Tansu.Domain"
                 "Tansu.Adapters", "Tansu.Lake"
                 "Tansu.Log", "Tansu.Lake"
                 "Tansu.Log", "System.Net.Sockets"

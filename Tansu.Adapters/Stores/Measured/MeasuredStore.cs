@@ -1,3 +1,4 @@
+using Tansu.Domain.Writers;
 
 namespace Tansu.Adapters.Stores;
 
@@ -16,6 +17,9 @@ public sealed class MeasuredStore(IStore inner, StoreMeasures measures) : IStore
 
     /// <inheritdoc/>
     public StoreLimits Limits => inner.Limits;
+
+    /// <inheritdoc/>
+    public Speed Speed => inner.Speed;
 
     /// <inheritdoc/>
     public IBlobStore Blobs { get; } = new MeasuredBlobs(inner.Blobs, measures);

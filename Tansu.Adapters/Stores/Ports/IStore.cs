@@ -1,3 +1,5 @@
+using Tansu.Domain.Writers;
+
 namespace Tansu.Adapters.Stores;
 
 /// <summary>Keeps a whole cluster durably: its logs, its objects and the cluster object.</summary>
@@ -14,6 +16,9 @@ public interface IStore : IAsyncDisposable
 
     /// <summary>Limits and defaults that callers should follow on this store.</summary>
     StoreLimits Limits { get; }
+
+    /// <summary>The estimate from this broker's writes to the logs' store. A local store has none.</summary>
+    Speed Speed => SpeedModule.unknown;
 
     /// <summary>Objects outside the logs.</summary>
     IBlobStore Blobs { get; }

@@ -1,4 +1,5 @@
 using Npgsql;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Adapters.Stores;
 
@@ -84,6 +85,9 @@ internal sealed class PostgresConnections : IAsyncDisposable
 
     /// <summary>Kind and place of the store, without secrets.</summary>
     public string Description { get; }
+
+    /// <inheritdoc cref="IStore.Speed"/>
+    public Speed Speed => _transport.Speed;
 
     /// <summary>
     /// Whether <see cref="Server"/> has failed, and no search has found a primary since. It may then come back without

@@ -1,4 +1,5 @@
 using Npgsql;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Adapters.Stores;
 
@@ -48,6 +49,9 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
         IsReadingFree = true,
         EntryBacklog = TimeSpan.FromSeconds(1.5),
     };
+
+    /// <inheritdoc/>
+    public Speed Speed => _connections.Speed;
 
     /// <inheritdoc/>
     public IBlobStore Blobs { get; }

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Threads;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Adapters.Stores;
 
@@ -85,6 +86,8 @@ internal sealed class S3Client : IAsyncDisposable
     public BucketPolicies Policies => _http.Policies!;
 
     public S3Requests Requests => _http.Requests;
+
+    public Speed Speed => _transport.Speed;
 
     /// <summary>The store's clock, as of its latest response.</summary>
     public DateTimeOffset StoreTime => _http.StoreTime;

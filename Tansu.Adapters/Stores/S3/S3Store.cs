@@ -1,4 +1,5 @@
 using System.Buffers;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Adapters.Stores;
 
@@ -54,6 +55,9 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
         SnapshotMinEntryBytes = 4 * 1024,
         NeedsVerification = true,
     };
+
+    /// <inheritdoc/>
+    public Speed Speed => _client.Speed;
 
     /// <inheritdoc/>
     public IBlobStore Blobs { get; }

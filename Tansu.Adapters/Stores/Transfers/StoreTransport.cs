@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Tansu.Codec.Network;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Adapters.Stores;
 
@@ -30,21 +31,19 @@ internal sealed class ConnectionRetiredException() : IOException("The store has 
 /// <param name="clock">The clock.</param>
 internal sealed class StoreTransport(TimeSpan timeout, TimeProvider clock)
 {
-    /// <summary>Smaller requests bypass the windows.</summary>
-    private const int BulkBytes = 16 * 1024;
-
     private const int InitialUploadBytes = 32 * 1024 * 1024;
     private const int InitialDownloadBytes = 8 * 1024 * 1024;
-
-    private static readonly TimeSpan Horizon = TimeSpan.FromSeconds(4);
 
     /// <summary>A connection with a more recent response has survived whatever dropped another one.</summary>
     private static readonly TimeSpan RecentResponse = TimeSpan.FromSeconds(1);
 
-    private readonly Direction _up = new(new(Horizon, InitialUploadBytes, clock), new(clock));
-    private readonly Direction _down = new(new(Horizon, InitialDownloadBytes, clock), new(clock));
+    private readonly Direction _up = new(new(clock) { InitialBytes = () => InitialUploadBytes }, new(clock));
+    private readonly Direction _down = new(new(clock) { InitialBytes = () => InitialDownloadBytes }, new(clock));
     private readonly ConcurrentDictionary<WatchedConnection, bool> _connections = new();
     private long _respondedAt = long.MinValue;
+
+    /// <inheritdoc cref="IStore.Speed"/>
+    public Speed Speed => _up.Window.Speed;
 
     /// <summary>Opens a connection for <see cref="SocketsHttpHandler.ConnectCallback"/>.</summary>
     public async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken token)
@@ -78,6 +77,12 @@ internal sealed class StoreTransport(TimeSpan timeout, TimeProvider clock)
         try
         {
             var result = await send(transfer.Token).ConfigureAwait(false);
+            if (request.IsUpload)
+            {
+                var took = clock.GetElapsedTime(transfer.StartedAt);
+                direction.Window.NoteWrite(request.Bytes, took, request.IsCommit || !BackgroundTraffic.IsCurrent);
+            }
+
             transfer.Slot?.Complete();
             return result;
         }
@@ -104,7 +109,7 @@ internal sealed class StoreTransport(TimeSpan timeout, TimeProvider clock)
     /// <summary>Counts the body of the current request's response, whose length was unknown until now.</summary>
     public void ExpectDownload(long bytes)
     {
-        if (bytes >= BulkBytes)
+        if (bytes >= SpeedModule.BulkBytes)
         {
             Transfer.Current!.Slot = _down.Window.Enter(bytes, TransferPriority.Commit);
         }
@@ -121,7 +126,7 @@ internal sealed class StoreTransport(TimeSpan timeout, TimeProvider clock)
         var priority = request.IsCommit ? TransferPriority.Commit
             : isBackground ? TransferPriority.Background
             : TransferPriority.Client;
-        return request.Bytes < BulkBytes ? null : window.Enter(request.Bytes, priority);
+        return request.Bytes < SpeedModule.BulkBytes ? null : window.Enter(request.Bytes, priority);
     }
 
     private void OnStalled(Direction direction, TransferRequest request, Transfer transfer)

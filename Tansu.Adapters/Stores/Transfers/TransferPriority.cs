@@ -6,6 +6,9 @@ public enum TransferPriority
     /// <summary>A commit, which never waits.</summary>
     Commit,
 
+    /// <summary>A few records, which pass a backfill unless there are many such transfers.</summary>
+    Small,
+
     /// <summary>Records for which a client waits.</summary>
     Client,
 

@@ -1,41 +1,56 @@
+using Tansu.Domain.Writers;
+
 namespace Tansu.Adapters.Stores;
 
 /// <summary>
 /// Limits the bytes in flight to a few seconds of the measured throughput (decision 0072). Transfers of one priority
 /// start in order, and one of each may always run. Thread-safe.
 /// </summary>
-/// <param name="horizon">The time in which the link should deliver the bytes in flight.</param>
-/// <param name="initialBytes">The minimum window until a transfer has been slow.</param>
-/// <param name="clock">The clock.</param>
-public sealed class TransferWindow(TimeSpan horizon, long initialBytes, TimeProvider clock)
+public sealed class TransferWindow(TimeProvider clock)
 {
     /// <summary>Background work gets this multiple of the window alone, and this fraction beside clients.</summary>
     private const int BackgroundFactor = 4;
 
-    /// <summary>With fewer bytes in flight, a delay comes from the server and not from the link.</summary>
-    private const int LoadedBytes = 128 * 1024;
+    /// <summary>Small transfers in flight may have this many bytes before they wait like the others.</summary>
+    private const int SmallLaneBytes = 64 * 1024;
 
     private readonly Lock _lock = new();
-    private readonly Throughput _throughput = new(clock);
     private readonly Lane _clients = new();
     private readonly Lane _background = new();
-    private long? _clientSeenAt;
+    private readonly Lane _small = new();
+    private volatile Speed _speed = SpeedModule.unknown;
+    private double _clientSeenAt = double.NegativeInfinity;
     private int _running;
+
+    /// <summary>The estimate from the transfers so far.</summary>
+    public Speed Speed => _speed;
+
+    /// <summary>Returns the seconds in which the link should deliver the bytes in flight.</summary>
+    public Func<double> Horizon { get; init; } = static () => 4;
+
+    /// <summary>Returns the seconds of a transfer on an empty link; null for the round trip of writes.</summary>
+    public Func<double>? Latency { get; init; }
+
+    /// <summary>Returns the minimum window until a transfer has been slow.</summary>
+    public Func<double> InitialBytes { get; init; } = static () => 0;
 
     /// <summary>Returns an upper bound for the window, given the recently delivered bytes; null for no bound.</summary>
     public Func<double, double>? MaxBytes { get; init; }
 
-    /// <summary>Returns a lower bound for the window, which goes before the upper one; null for no bound.</summary>
-    public Func<double>? MinBytes { get; init; }
+    private double Now => SecondsOf(clock);
+
+    /// <summary>Returns the time on the scale of a <see cref="Domain.Writers.Speed"/>.</summary>
+    public static double SecondsOf(TimeProvider clock) => (double)clock.GetTimestamp() / clock.TimestampFrequency;
 
     /// <summary>Requests room for a transfer. The caller disposes the slot, even if it was never admitted.</summary>
     public Slot Enter(long bytes, TransferPriority priority)
     {
-        var slot = new Slot(this, bytes, priority);
         lock (_lock)
         {
+            var isOverflow = priority == TransferPriority.Small && _small.Bytes >= SmallLaneBytes;
+            var slot = new Slot(this, bytes, isOverflow ? TransferPriority.Client : priority);
             var lane = LaneOf(slot);
-            if (priority == TransferPriority.Commit || (lane.Waiting.Count == 0 && Fits(slot)))
+            if (slot.Priority <= TransferPriority.Small || (lane.Waiting.Count == 0 && Fits(slot)))
             {
                 Start(slot);
             }
@@ -44,9 +59,9 @@ public sealed class TransferWindow(TimeSpan horizon, long initialBytes, TimeProv
                 slot.Turn = new(TaskCreationOptions.RunContinuationsAsynchronously);
                 slot.Place = lane.Waiting.AddLast(slot);
             }
-        }
 
-        return slot;
+            return slot;
+        }
     }
 
     /// <summary>Makes background work leave room for clients during the next seconds.</summary>
@@ -54,7 +69,16 @@ public sealed class TransferWindow(TimeSpan horizon, long initialBytes, TimeProv
     {
         lock (_lock)
         {
-            _clientSeenAt = clock.GetTimestamp();
+            _clientSeenAt = Now;
+        }
+    }
+
+    /// <summary>Notes a write of any size that has succeeded.</summary>
+    internal void NoteWrite(long bytes, TimeSpan took, bool isForClients)
+    {
+        lock (_lock)
+        {
+            _speed = SpeedModule.afterWrite(Now, bytes, took.TotalSeconds, isForClients, _speed);
         }
     }
 
@@ -71,33 +95,37 @@ public sealed class TransferWindow(TimeSpan horizon, long initialBytes, TimeProv
         }
     }
 
-    private Lane LaneOf(Slot slot) => slot.Priority == TransferPriority.Background ? _background : _clients;
+    private Lane LaneOf(Slot slot) => slot.Priority switch
+    {
+        TransferPriority.Small => _small,
+        TransferPriority.Background => _background,
+        _ => _clients,
+    };
 
     private bool Fits(Slot slot)
     {
         var lane = LaneOf(slot);
-        var limit = _throughput.BytesPerSecond * horizon.TotalSeconds;
-        limit = Math.Min(limit, MaxBytes?.Invoke(_throughput.RecentBytes) ?? limit);
-        limit = Math.Max(limit, MinBytes?.Invoke() ?? 0);
+        var limit = _speed.BytesPerSecond * Horizon();
+        limit = Math.Min(limit, MaxBytes?.Invoke(_speed.RecentBytes) ?? limit);
         if (lane == _background)
         {
-            var yields = _clients.Bytes > 0 || (_clientSeenAt is { } seen && clock.GetElapsedTime(seen) < horizon);
+            var yields = _clients.Bytes > 0 || Now - _clientSeenAt < Horizon();
             limit = yields ? limit / BackgroundFactor : limit * BackgroundFactor;
         }
 
         // The last transfer may exceed the window, so that a higher throughput is discovered.
-        return lane.Bytes < limit || (!_throughput.HasMetLimit && lane.Bytes < initialBytes);
+        return lane.Bytes < limit || (!_speed.HasMetLimit && lane.Bytes < InitialBytes());
     }
 
     private void Start(Slot slot)
     {
         if (_running++ == 0)
         {
-            _throughput.OnBusy();
+            _speed = SpeedModule.busy(Now, _speed);
         }
 
         LaneOf(slot).Bytes += slot.Bytes;
-        slot.StartedAt = clock.GetTimestamp();
+        slot.StartedAt = Now;
         slot.Backlog = _clients.Bytes + _background.Bytes;
         slot.Turn?.SetResult();
     }
@@ -114,7 +142,8 @@ public sealed class TransferWindow(TimeSpan horizon, long initialBytes, TimeProv
 
             if (deliveredBytes is { } bytes)
             {
-                _throughput.Add(bytes, clock.GetElapsedTime(startedAt).TotalSeconds, slot.Backlog >= LoadedBytes);
+                var latency = Latency?.Invoke() ?? SpeedModule.allowedRoundTrip(_speed);
+                _speed = SpeedModule.afterTransfer(Now, bytes, Now - startedAt, latency, slot.Backlog, _speed);
             }
 
             slot.StartedAt = null;
@@ -140,7 +169,7 @@ public sealed class TransferWindow(TimeSpan horizon, long initialBytes, TimeProv
         {
             // A link serves its transfers in order, or in equal shares. Assume the worse of the two.
             slot.Backlog = Math.Max(slot.Backlog, slot.Bytes * _running);
-            return TimeSpan.FromSeconds(slot.Backlog / _throughput.BytesPerSecond);
+            return TimeSpan.FromSeconds(slot.Backlog / _speed.BytesPerSecond);
         }
     }
 
@@ -158,7 +187,7 @@ public sealed class TransferWindow(TimeSpan horizon, long initialBytes, TimeProv
 
         internal LinkedListNode<Slot>? Place { get; set; }
 
-        internal long? StartedAt { get; set; }
+        internal double? StartedAt { get; set; }
 
         /// <summary>The bytes that the link may carry before this transfer is complete.</summary>
         internal long Backlog { get; set; }

@@ -1,4 +1,5 @@
 using System.Buffers;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Adapters.Stores;
 
@@ -19,6 +20,8 @@ internal sealed class ForkedStore(
 
     public StoreLimits Limits { get; } =
         own.Limits with { ReadAheadBytes = Math.Max(own.Limits.ReadAheadBytes, parent.Limits.ReadAheadBytes) };
+
+    public Speed Speed => own.Speed;
 
     public IBlobStore Blobs => this;
 

@@ -1,3 +1,5 @@
+using Tansu.Domain.Writers;
+
 namespace Tansu.Adapters.Stores;
 
 /// <summary>
@@ -35,6 +37,9 @@ public sealed class TwoStores : IStore, ILogSignal
 
     /// <inheritdoc/>
     public StoreLimits Limits { get; }
+
+    /// <inheritdoc/>
+    public Speed Speed => First.Speed;
 
     /// <inheritdoc/>
     public IBlobStore Blobs { get; }

@@ -9,7 +9,7 @@ internal sealed class SegmentUploads
     /// <summary>A smaller segment never waits, and its time says nothing about the link.</summary>
     private const int LargeBytes = 1024 * 1024;
 
-    /// <summary>An upload with room on the link takes at most this long, and the time for its bytes.</summary>
+    /// <summary>An upload with room on the link takes this long or two round trips, and its bytes' time.</summary>
     private const double UsualSeconds = 0.25;
     private const double UsualBytesPerSecond = 40e6;
 
@@ -24,7 +24,7 @@ internal sealed class SegmentUploads
     public double Width => Volatile.Read(ref _width);
 
     /// <summary>Runs the upload of a segment with this many bytes, when its turn has come.</summary>
-    public async Task RunAsync(int bytes, TimeProvider clock, Func<ValueTask> uploadAsync)
+    public async Task RunAsync(int bytes, CompactorOptions options, Func<ValueTask> uploadAsync)
     {
         if (bytes < LargeBytes)
         {
@@ -37,12 +37,13 @@ internal sealed class SegmentUploads
         await turn.Task;
         try
         {
-            var begun = clock.GetTimestamp();
+            var begun = options.TimeProvider.GetTimestamp();
             await uploadAsync();
-            var seconds = Math.Max(0.001, clock.GetElapsedTime(begun).TotalSeconds);
+            var seconds = Math.Max(0.001, options.TimeProvider.GetElapsedTime(begun).TotalSeconds);
+            var usual = Math.Max(UsualSeconds, 2 * options.Speed().RoundTrip) + (bytes / UsualBytesPerSecond);
             lock (_lock)
             {
-                _width = Math.Ceiling(_running * (UsualSeconds + (bytes / UsualBytesPerSecond)) / seconds);
+                _width = Math.Ceiling(_running * usual / seconds);
             }
         }
         finally

@@ -268,7 +268,7 @@ internal sealed class CompactionScope : IDisposable
         var namedAtMs = writer.NamedAtMs;
         await (Options.IsUrgent()
             ? writer.PutAsync(Token).AsTask()
-            : _shard.Memory.Uploads.RunAsync(writer.Length, Options.TimeProvider, () => writer.PutAsync(Token)));
+            : _shard.Memory.Uploads.RunAsync(writer.Length, Options, () => writer.PutAsync(Token)));
         return namedAtMs;
     }
 

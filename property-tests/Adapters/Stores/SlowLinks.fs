@@ -11,6 +11,7 @@ open Tansu.Broker.Settings
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
+open Tansu.Domain.Writers
 open Tansu.Engine
 open Tansu.Log
 open Tansu.PropertyTests
@@ -31,7 +32,7 @@ let private admitted (slots: TransferWindow.Slot list) =
 /// Returns a window of 4 s that has measured a transfer of 2 MB.
 let private measured (seconds: float) =
     let time = ManualTime()
-    let window = TransferWindow(TimeSpan.FromSeconds 4.0, 0L, time)
+    let window = TransferWindow time
     let slot = window.Enter(2L * megabyte, TransferPriority.Client)
     time.Advance(TimeSpan.FromSeconds seconds)
     slot.Complete()
@@ -104,16 +105,30 @@ let private databaseWindows = [
         Expect.isTrue (count >= 8 && count <= 10) $"{count} MB in flight at 4 MB/s"
     }
 
-    test "a distant database gets a burst at once, and its round trip does not count as a slow write" {
+    test "a distant database gets a burst at once, and is named as the cause of an overload" {
+        let speed = Speed.afterWrite 0.0 100L 0.3 true Speed.unknown
+
         let options =
-            ReplicaOptions(EntryBacklog = TimeSpan.FromSeconds 2.0, TimeProvider = ManualTime())
+            ReplicaOptions(
+                EntryBacklog = TimeSpan.FromSeconds 2.0,
+                TimeProvider = ManualTime(),
+                Speed = fun () -> speed
+            )
 
         let window = ProduceWindow.For options
-        options.EntrySize.Note(100L, TimeSpan.FromSeconds 0.3)
-        options.EntrySize.Note(1_000_000L, TimeSpan.FromSeconds 0.35)
         Expect.equal (admitted (List.init 100 (fun _ -> window.Enter(1_000_000, false)))) 17 "megabytes"
-        Expect.equal options.EntrySize.SlowWrites 0L "slow writes"
-        Expect.isGreaterThan options.EntrySize.DatabaseBytes 9_000_000 "the next entry"
+        Expect.stringContains (window.DescribeOverload()) "write latency of 300 ms" "the cause"
+    }
+
+    test "small requests pass the full window of an object store, but not without limit" {
+        let window =
+            ProduceWindow.For(ReplicaOptions(DataObjectBytes = 1, TimeProvider = ManualTime()))
+
+        Expect.equal (admitted (List.init 3 (fun _ -> window.Enter(1_000_000, false)))) 2 "large requests"
+        let small = List.init 100 (fun _ -> window.Enter(4096, false))
+        Expect.equal (admitted small) 16 "small requests"
+        small.Head.Complete()
+        Expect.isTrue (window.Enter(100, false)).Admitted.IsCompleted "a small request after one has ended"
     }
 
     test "a request waits for a database's window until just before its timeout" {
@@ -232,8 +247,8 @@ let private backpressure =
             let! _ = desk.Create("t", 2, [])
             relay.BytesPerSecond <- 30_000.0
             let first = desk.Produce("t", [ 0, large (); 1, large () ])
-            let queued = desk.Connect().Produce("t", [ 0, batch 1 ])
-            let hasty = produceRequest null "t" [ 0, batch 1 ]
+            let queued = desk.Connect().Produce("t", [ 0, large () ])
+            let hasty = produceRequest null "t" [ 0, large () ]
             hasty.TimeoutMs <- 200
             let! response = desk.Connect().Ask<_, ProduceResponse>(hasty, 9)
             let rejected = response.Responses[0].PartitionResponses[0]

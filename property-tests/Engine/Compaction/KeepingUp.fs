@@ -375,7 +375,7 @@ let private uploading =
                     running.Add stored
                     ValueTask stored.Task
 
-                uploads.RunAsync(bytes, time, Func<_> put)
+                uploads.RunAsync(bytes, CompactorOptions(TimeProvider = time), Func<_> put)
 
             let all = Array.init 7 (fun _ -> upload (8 <<< 20))
 

@@ -8,6 +8,7 @@ open Expecto
 open Tansu.Adapters.Stores
 open Tansu.Adapters.Threads
 open Tansu.Domain
+open Tansu.Domain.Writers
 open Tansu.Log
 open Tansu.PropertyTests.Host
 open Tansu.PropertyTests.Replica.LinkRig
@@ -37,8 +38,10 @@ let private slowDatabase =
             let! one, links = fleet.Join()
             let! _, otherLinks = fleet.Join()
 
+            let speed = Speed.afterWrite 0.0 8_000_000L 2.0 true Speed.unknown
+
             let options =
-                ReplicaOptions(EntryBacklog = TimeSpan.FromSeconds 2.0, Peers = links.Peers)
+                ReplicaOptions(EntryBacklog = TimeSpan.FromSeconds 2.0, Peers = links.Peers, Speed = fun () -> speed)
 
             let uploader =
                 DataObjectUploader(
@@ -58,12 +61,10 @@ let private slowDatabase =
                 let payload = Payload [| ReadOnlyMemory(Array.zeroCreate (megabytes * 1_000_000)) |]
                 queue.Add(PendingCommand<int, int>(1, payload, CommandChain(), false, 0L))
 
-            let atOther = EntrySize()
-            atOther.ShareWith otherLinks.Peers
-            options.EntrySize.ShareWith links.Peers
-            options.EntrySize.Note(8_000_000L, TimeSpan.FromSeconds 2.0)
+            let atOther = SlowWrites otherLinks.Peers
+            SlowWrites(links.Peers).Note speed
             Expect.equal (List.init 4 (fun _ -> queue.Take().Count)) [ 2; 1; 1; 2 ] "commands per entry at 4 MB/s"
-            do! eventually "the other broker knows of the slow write" (fun () -> atOther.SlowWrites = 1L)
+            do! eventually "the other broker knows of the slow write" (fun () -> atOther.Count = 1L)
         })
 
 let tests =

@@ -41,6 +41,13 @@ type Phase = {
     Diagnosis: string
 }
 
+/// Leaves merging to the regular maintenance run, which comes after the last phase.
+type private NoEarlyMerging() =
+    inherit Tansu.Engine.Tuning()
+
+    override _.Compactor options =
+        Determinism.set options [ nameof options.BacklogBytes, box Int64.MaxValue ]
+
 [<Sealed>]
 type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, main: Process) =
     static let timeout = TimeSpan.FromSeconds 30.0
@@ -52,7 +59,10 @@ type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, mai
     let hosts = [| for number in 1 .. cell.Brokers -> $"broker-{number}" |]
 
     let requestBytes =
-        if cell.Slow.MegabytesPerSecond < 4.0 then 250_000 else 1_000_000
+        if cell.Slow.MegabytesPerSecond < 4.0 then
+            250_000
+        else
+            1_000_000
 
     /// The start, the end and the outcome of each request of the backfill, and of the small client.
     let large, small =
@@ -62,14 +72,18 @@ type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, mai
     let mutable isRunning = true
 
     /// The start of the small client's request in flight; in the future while there is none.
-    let mutable smallSentAt = TimeSpan.Zero
+    let mutable smallSentAt = TimeSpan.MaxValue
+
+    /// The small client pauses while the brokers settle, since its entries would reveal the round trip.
+    let mutable smallFrom = TimeSpan.MaxValue
 
     let sleep (seconds: float) =
         Task.Delay(TimeSpan.FromSeconds seconds, main.Time)
 
     let idealBytesPerSecond () =
         let entrySeconds =
-            float shape.LatencyMs / 1e3 + largestEntryBytes / (shape.MegabytesPerSecond * 1e6)
+            float shape.LatencyMs / 1e3
+            + largestEntryBytes / (shape.MegabytesPerSecond * 1e6)
 
         min (cell.OfferedMegabytesPerSecond * 1e6) (largestEntryBytes / entrySeconds)
 
@@ -78,13 +92,19 @@ type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, mai
         let owner = scheduler.NewProcess(host, TimeSpan.Zero)
         let note text = findings.Note $"{host}: {text}"
         let flags = BrokerOptions.Defaults.With(BrokerFlags.StorageEngine, bucket.Url)
-        let stack = BrokerStack(tcp, owner, host, flags, 2L <<< 30, note, findings.Violation)
+
+        let stack =
+            BrokerStack(tcp, owner, host, flags, 2L <<< 30, note, findings.Violation)
+
         stack.OpenLinks <- fun () -> new LinkPort(wires, ports, number, owner, (fun _ message -> message))
 
         let openStore _ (options: StoreOptions) token : Task<IStore> =
             task {
-                Determinism.set options [ nameof options.Hedges, box (cell.Store = S3) ] |> ignore
-                let! store = S3Store.OpenAsync(DistantPlace(bucket, line, owner), options, null, token)
+                Determinism.set options [ nameof options.Hedges, box (cell.Store = S3) ]
+                |> ignore
+
+                let! store =
+                    S3Store.OpenAsync(DistantPlace(bucket, line, owner, note), options, null, token)
 
                 Determinism.set store.Limits [
                     nameof store.Limits.NeedsVerification, box false
@@ -97,8 +117,14 @@ type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, mai
                 return store :> IStore
             }
 
+        let tuned () =
+            if cell.Merges then
+                []
+            else
+                [ "Tuning", box (NoEarlyMerging()) ]
+
         let run () =
-            task { do! stack.Run(StoreOpener openStore, (fun () -> []), BrokerObserver()) }
+            task { do! stack.Run(StoreOpener openStore, tuned, BrokerObserver()) }
 
         scheduler.Spawn(owner, run) |> ignore
 
@@ -112,15 +138,21 @@ type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, mai
         task {
             let begun = scheduler.Now
 
+            let record (error: ErrorCode) =
+                outcomes.Add((begun, scheduler.Now, (error = ErrorCode.None)))
+
+                if error <> ErrorCode.None then
+                    findings.Note $"a request of {begun.TotalSeconds:F3} s fails with {error}"
+
             try
                 let! response = client.Send<_, ProduceResponse>(timeout, 9, request)
-                outcomes.Add((begun, scheduler.Now, Requests.errorOf response = ErrorCode.None))
+                record (Requests.errorOf response)
             with
-            | :? TimeoutException
-            | NotThereException _ -> outcomes.Add((begun, scheduler.Now, false))
+            | :? TimeoutException -> record ErrorCode.RequestTimedOut
+            | NotThereException _ -> record ErrorCode.NetworkException
         }
 
-    /// Offers requests at a steady rate, five to a connection. An ideal broker would commit all in flight in 15 s.
+    /// Offers requests at a steady rate, five to a connection. An ideal broker would commit all in flight in 10 s.
     let fill (broker: int) =
         task {
             let places, produce = Stack<WireClient>(), request "large" broker requestBytes
@@ -142,7 +174,7 @@ type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, mai
             while isRunning do
                 sending <- sending |> List.filter (fun one -> not one.IsCompleted)
 
-                if float (sending.Length * requestBytes * cell.Brokers) < 15.0 * idealBytesPerSecond () then
+                if float (sending.Length * requestBytes * cell.Brokers) < 10.0 * idealBytesPerSecond () then
                     sending <- sendOne () :: sending
 
                 do! sleep (float (requestBytes * cell.Brokers) / (cell.OfferedMegabytesPerSecond * 1e6))
@@ -152,10 +184,13 @@ type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, mai
     let trickle () =
         task {
             while isRunning do
+                while isRunning && scheduler.Now < smallFrom do
+                    do! sleep 1.0
+
                 let client = WireClient(tcp, main, hosts[small.Count % hosts.Length])
                 smallSentAt <- scheduler.Now
                 do! send small client (request "small" 0 100)
-                smallSentAt <- TimeSpan.FromDays 1.0
+                smallSentAt <- TimeSpan.MaxValue
                 client.Close()
                 do! sleep 2.0
         }
@@ -172,25 +207,35 @@ type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, mai
     let measure (next: LineShape) (seconds: float) =
         task {
             shape <- next
+            smallFrom <- TimeSpan.MaxValue
             line.Reshape next
             findings.Note $"the line has {next.LatencyMs} ms and {next.MegabytesPerSecond} MB/s"
             do! sleep (max 15.0 (15e-3 * float next.LatencyMs))
             let settled = scheduler.Now
+            smallFrom <- settled + TimeSpan.FromSeconds(seconds / 3.0)
             do! sleep seconds
             let! diagnosis = diagnose ()
             let elapsed = (scheduler.Now - settled).TotalSeconds
 
             let acknowledged =
-                large |> Seq.filter (fun (_, ended, isOk) -> isOk && ended > settled) |> Seq.length
+                large
+                |> Seq.filter (fun (_, ended, isOk) -> isOk && ended > settled)
+                |> Seq.length
 
-            let since outcomes = outcomes |> Seq.filter (fun (begun, _, _) -> begun > settled)
+            let since outcomes =
+                outcomes |> Seq.filter (fun (begun, _, _) -> begun > settled)
+
             let waits = [ for begun, ended, _ in since small -> ended - begun ]
 
             return {
                 Line = next
                 Share = float acknowledged * float requestBytes / elapsed / idealBytesPerSecond ()
-                Failures = since (Seq.append large small) |> Seq.filter (fun (_, _, isOk) -> not isOk) |> Seq.length
-                SmallSeconds = (List.max (scheduler.Now - max settled smallSentAt :: waits)).TotalSeconds
+                Failures =
+                    since (Seq.append large small)
+                    |> Seq.filter (fun (_, _, isOk) -> not isOk)
+                    |> Seq.length
+                SmallSeconds =
+                    (List.max (scheduler.Now - max settled (min scheduler.Now smallSentAt) :: waits)).TotalSeconds
                 Diagnosis = diagnosis
             }
         }
@@ -204,7 +249,8 @@ type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, mai
                 start number
                 do! sleep (1.0 + 10e-3 * float cell.Slow.LatencyMs)
 
-            do! sleep 20.0
+            // The first maintenance run starts after a minute, and the second five minutes later.
+            do! sleep 65.0
 
             let admin = WireClient(tcp, main, hosts[0])
 
@@ -215,7 +261,10 @@ type internal Backfill(cell: Cell, scheduler: Scheduler, findings: Findings, mai
 
             let clients = trickle () :: List.init cell.Brokers fill
             let! first = measure cell.Slow 45.0
-            let! second = measure cell.Fast (if cell.Fast.MegabytesPerSecond < 4.0 then 45.0 else 15.0)
+
+            let! second =
+                measure cell.Fast (if cell.Fast.MegabytesPerSecond < 4.0 then 45.0 else 15.0)
+
             let mergedBefore = line.MergedBytes
             let! third = measure cell.Slow (if cell.Merges then 900.0 else 45.0)
             isRunning <- false

@@ -101,7 +101,7 @@ type internal StoreLine(scheduler: Scheduler, isBuffered: bool) =
 
 /// A bucket's server at the far end of a line.
 [<Sealed>]
-type internal DistantServer(server: IObjectServer, line: StoreLine, owner: Process) =
+type internal DistantServer(server: IObjectServer, line: StoreLine, owner: Process, note: string -> unit) =
     let exchange (sentBytes: int64) (token: CancellationToken) (send: unit -> Task<'Answer>) =
         task {
             Transfer.Current.Watch(Unchecked.defaultof<Func<Task<bool>>>)
@@ -121,15 +121,28 @@ type internal DistantServer(server: IObjectServer, line: StoreLine, owner: Proce
 
         member _.GetAsync(key, position, bytes, token) =
             task {
-                let! reply = exchange 0L token (fun () -> server.GetAsync(key, position, bytes, token))
+                let! reply =
+                    exchange 0L token (fun () -> server.GetAsync(key, position, bytes, token))
+
                 do! line.Down.Carry(owner, reply.ContentLength, token)
                 return reply
             }
 
         member _.PutAsync(key, condition, stream, token) =
             task {
-                let bytes = stream.Content.Length
-                let! eTag = exchange bytes token (fun () -> server.PutAsync(key, condition, stream, token))
+                let bytes, begun = stream.Content.Length, owner.Time.GetTimestamp()
+                use _ = token.Register(fun () -> note $"PUT {key}, {bytes} bytes: cancelled")
+
+                let! eTag =
+                    exchange bytes token (fun () -> server.PutAsync(key, condition, stream, token))
+
+                let kind =
+                    if BackgroundTraffic.IsCurrent then
+                        " in the background"
+                    else
+                        ""
+
+                note $"PUT {key}{kind}, {bytes} bytes: {owner.Time.GetElapsedTime(begun).TotalSeconds:F3} s"
 
                 match key with
                 | ObjectKey _ when BackgroundTraffic.IsCurrent -> line.MergedBytes <- line.MergedBytes + bytes
@@ -148,7 +161,7 @@ type internal DistantServer(server: IObjectServer, line: StoreLine, owner: Proce
             exchange 0L token (fun () -> server.ListAsync(prefix, startAfter, pageKeys, continuation, token))
 
 [<Sealed>]
-type internal DistantPlace(bucket: Bucket, line: StoreLine, owner: Process) =
+type internal DistantPlace(bucket: Bucket, line: StoreLine, owner: Process, note: string -> unit) =
     inherit ObjectPlace("")
 
     override _.Holder = bucket.Url
@@ -156,7 +169,9 @@ type internal DistantPlace(bucket: Bucket, line: StoreLine, owner: Process) =
     override _.Where = "the simulated store"
 
     override this.Connect http =
-        let server = new ObjectServer(bucket, Line.Of(null, (fun () -> Faults.none)), this, http)
-        new DistantServer(server, line, owner)
+        let server =
+            new ObjectServer(bucket, Line.Of(null, (fun () -> Faults.none)), this, http)
+
+        new DistantServer(server, line, owner, note)
 
     override this.``<Clone>$``() = this
