@@ -41,6 +41,11 @@ internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runA
     /// </summary>
     public Func<Exception, bool, Pause>? OnFailure { get; init; }
 
+    /// <summary>
+    /// Whether <see cref="OnFailure"/> does not log a failure, because it is a race or is usually reported elsewhere.
+    /// </summary>
+    public Predicate<Exception> IsQuiet { get; init; } = static _ => false;
+
     /// <summary>Whether a failure ends the broker.</summary>
     public Predicate<Exception> IsFatal { get; init; } = static _ => false;
 
@@ -49,6 +54,12 @@ internal sealed class Job(string name, Func<CancellationToken, Task<Pause>> runA
 
     /// <summary>Whether the last run that has ended has failed.</summary>
     public bool IsFailing { get; set; }
+
+    /// <summary>Whether the log has a cause for the current series of failures.</summary>
+    public bool IsExplained { get; set; }
+
+    /// <summary>The last failure, if the run before it had failed too.</summary>
+    public Exception? LastingFailure { get; set; }
 
     public JobCounts Counts => new(name, Volatile.Read(ref _runs), Volatile.Read(ref _failures));
 

@@ -43,12 +43,25 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
         }
     }
 
-    /// <summary>The names of the jobs whose last run has failed.</summary>
+    /// <summary>
+    /// The names of the jobs whose last run has failed. A quiet failure counts from the second in a row. Its cause is
+    /// logged now, because the operator is about to look for it.
+    /// </summary>
     public string[] Failing()
     {
         lock (_loops)
         {
-            return [.. _loops.Where(static one => one.Job.IsFailing).Select(static one => one.Job.Name).Distinct()];
+            var failing = _loops.Select(static one => one.Job).Where(static job => job.IsFailing).ToList();
+            foreach (var job in failing)
+            {
+                if (job is { IsExplained: false, LastingFailure: { } failure })
+                {
+                    job.IsExplained = true;
+                    Log(job, failure);
+                }
+            }
+
+            return [.. failing.Where(static job => job.IsExplained).Select(static job => job.Name).Distinct()];
         }
     }
 
@@ -142,6 +155,7 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
             {
                 stopping.ThrowIfCancellationRequested();
                 (pause, backoff, lastFailure) = (await job.RunAsync(stopping), fresh, null);
+                job.LastingFailure = null;
             }
             catch (Exception) when (stopping.IsCancellationRequested || Completion.IsCompleted)
             {
@@ -159,17 +173,21 @@ internal sealed class JobRunner(CommonOptions options) : IAsyncDisposable
             {
                 job.CountFailure();
                 pause = job.OnFailure?.Invoke(failure, failure.Message == lastFailure) ?? Report(failure);
+                job.IsExplained = !job.IsQuiet(failure) || (job.IsExplained && job.LastingFailure is not null);
+                job.LastingFailure = lastFailure is null ? null : failure;
                 lastFailure = failure.Message;
             }
         }
 
         Pause Report(Exception failure)
         {
-            options.OnNotice?.Invoke(
-                $"background job '{job.Name}' failed and will be retried: {Failures.Describe(failure)}");
+            Log(job, failure);
             return Pause.Of(backoff.Next());
         }
     }
+
+    private void Log(Job job, Exception failure) => options.OnNotice?.Invoke(
+        $"background job '{job.Name}' failed and will be retried: {Failures.Describe(failure)}");
 
     private sealed record Started(Stage Stage, Job Job, Task Loop);
 }

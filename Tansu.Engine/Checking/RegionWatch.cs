@@ -119,6 +119,7 @@ public sealed class RegionWatch
         var job = new Job("racks", stopping => LookAsync().WaitAsync(stopping))
         {
             OnFailure = (_, _) => Pause.Of(_tick),
+            IsQuiet = static _ => true,
         };
         _peers?.Changed += (_, change) =>
         {

@@ -17,6 +17,7 @@ internal sealed class ForkParent(SourceStore parent, ClusterObject fork, TimePro
         // Readers of the parent's objects report a store that is away.
         IsFatal = static failure => failure is not (StoreUnavailableException or ObjectDisposedException),
         OnFailure = static (_, _) => BetweenLooks,
+        IsQuiet = static _ => true,
     };
 
     /// <summary>Opens the parent of the cluster in a store; null if the cluster is no fork.</summary>

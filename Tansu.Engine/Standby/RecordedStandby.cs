@@ -25,7 +25,11 @@ public sealed class RecordedStandby
     internal RecordedStandby(IStore store, JobRunner runner, bool mayNeglect, CommonOptions options)
     {
         (_store, _runner, _mayNeglect, _options) = (store, runner, mayNeglect, options);
-        _job = new Job("standby watch", CheckAsync) { OnFailure = static (_, _) => Pause.Of(RecheckEvery) };
+        _job = new Job("standby watch", CheckAsync)
+        {
+            OnFailure = static (_, _) => Pause.Of(RecheckEvery),
+            IsQuiet = static _ => true,
+        };
     }
 
     /// <summary>Describes a standby that this broker does not update; null if there is none.</summary>

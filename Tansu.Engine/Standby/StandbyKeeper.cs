@@ -142,10 +142,15 @@ public sealed partial class StandbyKeeper
             new Job("standby", FollowAsync)
             {
                 OnFailure = OnFailure,
+                IsQuiet = static failure => failure is OvertakenException,
                 FirstPause = Pause.Of(_links is null ? default : Period),
             },
             Upkeep,
-            new Job("standby watch", WatchAsync) { OnFailure = static (_, _) => Pause.Of(FailurePause) });
+            new Job("standby watch", WatchAsync)
+            {
+                OnFailure = static (_, _) => Pause.Of(FailurePause),
+                IsQuiet = static _ => true,
+            });
     }
 
     /// <summary>Brings the first maintenance of the standby forward, because it is overdue.</summary>

@@ -51,6 +51,7 @@ public sealed class ReaderWatch
         {
             FirstPause = Pause.Of(Period),
             OnFailure = static (_, _) => Pause.Of(Period),
+            IsQuiet = static _ => true,
         });
     }
 

@@ -145,6 +145,27 @@ let tests =
             Expect.equal (List.ofSeq heard) [ "a", false; "a", true; "b", false; "b", false ] "failures"
             Expect.equal (bench.Runs, bench.Notices) ([ 0.0; 2.0; 4.0; 6.0; 7.0 ], []) "runs and notices")
 
+        benchTest "a quiet failure is a problem only if it lasts, and then its cause is logged once" (fun bench ->
+            let work =
+                bench.Work(fun run ->
+                    if run = 5 then
+                        always (Pause.Of(seconds 2.0)) run
+                    else
+                        failing "lost a race")
+
+            let wait = Func<exn, bool, Pause>(fun _ _ -> Pause.Of(seconds 2.0))
+            bench.Start(Stage.Housekeeping, Job("job", work, OnFailure = wait, IsQuiet = (fun _ -> true)))
+            bench.Pass 1
+
+            let seen = [
+                for _ in 1..7 do
+                    yield bench.Runner.Failing().Length, bench.Notices.Length
+                    bench.Pass 2
+            ]
+
+            Expect.equal seen [ 0, 0; 1, 1; 1, 1; 1, 1; 0, 1; 0, 1; 1, 2 ] "failing jobs and notices"
+            Expect.stringContains bench.Notices.Head "lost a race" "the cause")
+
         benchTest "a fatal failure ends the broker, and later failures are not reported" (fun bench ->
             let fatal =
                 Job("fatal", bench.Work(fun _ -> failing "first"), IsFatal = (fun _ -> true))
