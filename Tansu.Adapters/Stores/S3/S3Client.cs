@@ -469,16 +469,41 @@ internal sealed class S3Client : IAsyncDisposable
 
     private async Task DeleteBatchAsync(List<string> keys, CancellationToken cancellationToken)
     {
-        if (keys.Count > 1 && await RunAsync(
-            new(keys[0]), token => _server.TryDeleteManyAsync(keys, token), cancellationToken).ConfigureAwait(false))
+        for (var round = 0; keys.Count > 1; round++)
         {
-            return;
+            if (round > 0)
+            {
+                await JitterAsync(round - 1, cancellationToken).ConfigureAwait(false);
+            }
+
+            var deleting = RunAsync(new(keys[0]), token => TryDeleteManyAsync(keys, token), cancellationToken);
+            if (await deleting.ConfigureAwait(false) is not { } left)
+            {
+                break;
+            }
+
+            keys = left;
         }
 
         var sideBySide = new ParallelOptions { MaxDegreeOfParallelism = DeletionsAtOnce, CancellationToken = cancellationToken };
         await Parallel.ForEachAsync(keys, sideBySide, async (key, stop) =>
             await RunAsync(new(key), token => DeleteOneAsync(key, token), stop).ConfigureAwait(false))
             .ConfigureAwait(false);
+    }
+
+    /// <summary>Returns the keys to send again; null if the server cannot delete many objects at once.</summary>
+    /// <remarks>A request that deletes some keys is progress, and so takes nothing from the retry budget.</remarks>
+    private async Task<List<string>?> TryDeleteManyAsync(List<string> keys, CancellationToken token)
+    {
+        try
+        {
+            return await _server.TryDeleteManyAsync(keys, token).ConfigureAwait(false) ? [] : null;
+        }
+        catch (Exception error) when (
+            S3Errors.FindKeysToResend(error) is { } left && left.Count < keys.Count && left.TrueForAll(keys.Contains))
+        {
+            return left;
+        }
     }
 
     private async Task<bool> DeleteOneAsync(string key, CancellationToken cancellationToken)

@@ -4,6 +4,7 @@ module Tansu.PropertyTests.Stores.Retries
 open System
 open System.IO
 open System.Text
+open System.Text.RegularExpressions
 open System.Threading
 open System.Threading.Tasks
 open Expecto
@@ -159,29 +160,71 @@ let private withEntryPuts name (verdicts: Verdict list) (expected: AppendOutcome
             Expect.equal outcome expected "the outcome"
         })
 
-let private deletionWith (code: string) (expectedPosts: int) =
-    testCaseTask $"a deletion that leaves a key with {code} takes {expectedPosts} requests" (fun () ->
+/// Deletes keys named 0 and up. The server leaves those with a code, given the key and the number of its attempt.
+/// Returns the failure if any, and the number of keys that were sent.
+let private delete (count: int) (codeOf: int -> int -> string option) =
+    task {
+        use mock = new S3Mock(ordinary)
+        use! store = openFrom (mock.Endpoint 0) (at "test")
+        let attempts = Array.zeroCreate<int> count
+
+        let errorOf (key: int) =
+            codeOf key (Interlocked.Increment &attempts[key])
+            |> Option.map (fun code -> $"<Error><Key>blobs/{key}</Key><Code>{code}</Code></Error>")
+
+        mock.Rule <-
+            fun request ->
+                let keys =
+                    Regex.Matches(request.key + Encoding.UTF8.GetString request.body, @"blobs/(\d+)")
+
+                let errors = [ for key in keys -> int key.Groups[1].Value ] |> List.choose errorOf
+
+                let body =
+                    Encoding.UTF8.GetBytes $"<DeleteResult>{String.Concat errors}</DeleteResult>"
+
+                if request.method = "POST" then
+                    Instead(LoopbackHttp.Reply(200, [ "Content-Type", "application/xml" ], body))
+                else
+                    Serve
+
+        let deleting = store.Blobs.DeleteAsync(Array.init count string, none).AsTask()
+        let! _ = Task.WhenAny deleting
+
+        return
+            (if deleting.IsFaulted then
+                 Failures.Describe deleting.Exception.InnerException
+             else
+                 ""),
+            Array.sum attempts
+    }
+
+let private deletions = [
+    testCaseTask "a deletion resends only the throttled keys, in more requests than the retry budget has" (fun () ->
         task {
-            use mock = new S3Mock(ordinary)
-            use! store = openFrom (mock.Endpoint 0) (at "test")
-            let isFirst = times 1
+            let! result =
+                delete 5000 (fun key attempt ->
+                    if key % 50 = 0 && attempt = 1 then
+                        Some "SlowDown"
+                    else
+                        None)
 
-            let body =
-                $"<DeleteResult><Error><Key>blobs/a</Key><Code>{code}</Code></Error></DeleteResult>"
-
-            let reply =
-                LoopbackHttp.Reply(200, [ "Content-Type", "application/xml" ], Encoding.UTF8.GetBytes body)
-
-            mock.Rule <- fun _ -> if isFirst () then Instead reply else Serve
-            mock.Forget()
-            let deleting = store.Blobs.DeleteAsync([| "a"; "b" |], none).AsTask()
-            let! _ = Task.WhenAny deleting
-
-            Expect.equal
-                (deleting.IsCompletedSuccessfully, mock.Requests.Length)
-                (expectedPosts > 1, expectedPosts)
-                "result"
+            Expect.equal result ("", 5100) "the failure and the keys"
         })
+
+    for code, expected, keys in
+        [
+            "SlowDown", "[cause: throttled, HTTP 503 SlowDown", 13
+            "InternalError", "[cause: server-error, HTTP 500 InternalError", 13
+            "AccessDenied", "[cause: denied, HTTP 403 AccessDenied", 3
+            "NoSuchKey", "", 3
+        ] do
+        testCaseTask $"a deletion that always leaves two keys with {code} sends {keys} keys" (fun () ->
+            task {
+                let! failure, sent = delete 3 (fun key _ -> if key > 0 then Some code else None)
+                Expect.stringContains failure expected "the cause"
+                Expect.equal (failure = "", sent) (expected = "", keys) "the success and the keys"
+            })
+]
 
 let private onS3 = [
     for name, fault in faults do
@@ -210,9 +253,6 @@ let private onS3 = [
         "unknown if its retry collides with the first attempt"
         [ ServeAndSay(500, "InternalError"); Refuse(409, "ConditionalRequestConflict") ]
         AppendOutcome.Unknown
-
-    deletionWith "InternalError" 2
-    deletionWith "AccessDenied" 1
 ]
 
-let tests = testList "retries" (budget @ onS3)
+let tests = testList "retries" (budget @ onS3 @ deletions)

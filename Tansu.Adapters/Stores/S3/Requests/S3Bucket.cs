@@ -109,6 +109,10 @@ internal sealed class S3Bucket(S3Form form, S3Settings settings) : IObjectServer
             await form.SendAsync(driver => driver.DeleteObjectsAsync(request, cancellationToken)).ConfigureAwait(false);
             return true;
         }
+        catch (DeleteObjectsException some)
+        {
+            return S3Errors.OfKeys(some) is { } error ? throw error : true;
+        }
         catch (AmazonS3Exception error) when (error.StatusCode is HttpStatusCode.BadRequest or HttpStatusCode.NotImplemented)
         {
             return false;

@@ -97,12 +97,6 @@ internal static class S3Errors
         ConnectionDroppedException => RetryVerdict.Dropped,
         ObjectServerException { IsOwnConflict: true } => RetryVerdict.Response,
         StoreException or ObjectDisposedException => RetryVerdict.Final,
-
-        // A deletion of many objects succeeds as a request, and reports an error for each key that it has left.
-        DeleteObjectsException some => some.Response.DeleteErrors.TrueForAll(
-            static one => one.Code is "InternalError" or "SlowDown" or "ServiceUnavailable")
-            ? RetryVerdict.Transient
-            : RetryVerdict.Final,
         _ when StoreFailure.Of(error) is { Cause: FailureCause.Timeout, Status: null } => RetryVerdict.Final,
         _ => Classify(error) switch
         {
@@ -111,6 +105,32 @@ internal static class S3Errors
             _ => RetryVerdict.Response,
         },
     };
+
+    /// <summary>
+    /// A deletion of many objects succeeds as a request, and lists the keys that it has left. Returns the error that
+    /// deleting one of them alone would have had, preferring a lasting one; null if all objects are gone.
+    /// </summary>
+    public static AmazonS3Exception? OfKeys(DeleteObjectsException some) => some.Response.DeleteErrors
+        .Where(static one => one.Code != "NoSuchKey")
+        .Select(one => new AmazonS3Exception($"{one.Key}: {one.Message}", some)
+        {
+            ErrorCode = one.Code,
+            RequestId = some.Response.ResponseMetadata?.RequestId,
+            StatusCode = one.Code switch
+            {
+                "SlowDown" or "ServiceUnavailable" => HttpStatusCode.ServiceUnavailable,
+                "InternalError" => HttpStatusCode.InternalServerError,
+                "AccessDenied" => HttpStatusCode.Forbidden,
+                _ => HttpStatusCode.BadRequest,
+            },
+        })
+        .MinBy(static error => Judge(error) == RetryVerdict.Transient);
+
+    /// <summary>Returns the keys that a deletion has left for a transient reason; null after other errors.</summary>
+    public static List<string>? FindKeysToResend(Exception error) =>
+        Find<DeleteObjectsException>(error) is { } some && Judge(error) == RetryVerdict.Transient
+            ? [.. some.Response.DeleteErrors.Select(static one => one.Key)]
+            : null;
 
     /// <summary>
     /// Whether a request for an object's length found no object. Responses to such requests have no body, and so no
