@@ -22,6 +22,19 @@ internal static class StoreProblems
         RequestId = failure?.RequestId,
     };
 
+    /// <summary>Describes a full store. Only a directory and memory keep a reserve for deletions.</summary>
+    public static ProblemReport OfFull(StoreFailure failure, DiskRoom? disk)
+    {
+        const string Why = "Deleting records needs free space too.";
+        var remedy = failure switch
+        {
+            { Status: not null } => $"Raise the bucket's quota, or add capacity to the storage server. {Why}",
+            { Code: not null } => $"Enlarge the database's disk or plan. {Why}",
+            _ => disk?.Remedy ?? RemedyOf(FailureCause.Full),
+        };
+        return new ProblemReport("space", "The store is full and is rejecting records.", remedy).CausedBy(failure);
+    }
+
     private static string RemedyOf(FailureCause cause) => cause switch
     {
         FailureCause.Throttled =>

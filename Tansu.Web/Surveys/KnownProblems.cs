@@ -70,14 +70,14 @@ internal static class KnownProblems
 
     private static ProblemReport? FindSpaceProblem(Cluster cluster)
     {
-        const string Remedy = "Add storage capacity, or delete topics or records.";
         if (cluster.WriteFailure is { IsFull: true } full)
         {
-            return new ProblemReport("space", "The store is full and is rejecting records.", Remedy)
-                .CausedBy(StoreFailure.Of(full));
+            return StoreProblems.OfFull(StoreFailure.Of(full), cluster.Disk);
         }
 
-        return cluster.Disk is { IsShort: true } ? new("space", "The store's disk is nearly full.", Remedy) : null;
+        return cluster.Disk is { IsShort: true } disk
+            ? new("space", "The store's disk is nearly full.", disk.Remedy)
+            : null;
     }
 
     private static string? FindPostponedWork(Cluster cluster)

@@ -78,6 +78,9 @@ public sealed class DiskRoom
     /// <summary>Called when room has become short. Must not block or throw.</summary>
     internal Action? OnShort { get; set; }
 
+    /// <summary>The ways to get space. Deletions work even on a full disk, thanks to the reserve.</summary>
+    public string Remedy => $"Delete topics or records, or {_volume.Remedy}.";
+
     /// <summary>The reason for a refused write.</summary>
     internal StoreUnavailableException Refusal => new(
         $"{_volume.Name} is full (the remaining {FreeMiB} MiB are reserved for deletions). Delete topics or records, "

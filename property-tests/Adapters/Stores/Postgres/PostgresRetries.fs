@@ -107,6 +107,8 @@ let private aborted =
                     failure<StoreUnavailableException> "the second upload" (fun () -> put one)
 
                 Expect.isTrue full.IsFull "the cause"
+                let problem = Tansu.Broker.Core.StoreProblems.OfFull(StoreFailure.Of full, null)
+                Expect.stringStarts problem.Cure "Enlarge the database's disk or plan." "the remedy"
             }))
 
 let private outage =
