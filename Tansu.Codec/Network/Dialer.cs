@@ -10,6 +10,9 @@ public static class Dialer
     /// <summary>The head start of each address over the next, as the RFC recommends.</summary>
     private static readonly TimeSpan AttemptDelay = TimeSpan.FromMilliseconds(250);
 
+    /// <summary>The time that earlier addresses get before the resolver's failure is reported.</summary>
+    private static readonly TimeSpan KnownAddressTime = TimeSpan.FromSeconds(3);
+
     /// <summary>Creates an HTTP handler that connects through this class, and follows no redirects.</summary>
     public static SocketsHttpHandler CreateHttpHandler(bool usesProxy = true) => new()
     {
@@ -20,31 +23,54 @@ public static class Dialer
             ownsSocket: true),
     };
 
-    /// <summary>Returns the addresses of a host name or IP literal, in the system's order of preference.</summary>
-    /// <exception cref="SocketException">The name cannot be resolved.</exception>
-    public static async Task<IPAddress[]> ResolveAsync(string host, CancellationToken token)
-    {
-        if (IPAddress.TryParse(host, out var literal))
-        {
-            return [literal.IsIPv4MappedToIPv6 ? literal.MapToIPv4() : literal];
-        }
-
-        // The system's resolver ignores the token once the lookup has started.
-        return await Dns.GetHostAddressesAsync(host, token).WaitAsync(token).ConfigureAwait(false);
-    }
-
     /// <summary>Connects to a host name or IP literal, with Nagle's algorithm disabled.</summary>
     /// <exception cref="SocketException">The name cannot be resolved, or all of its addresses failed.</exception>
-    public static async Task<Socket> ConnectAsync(string host, int port, CancellationToken token)
-    {
-        var addresses = await ResolveAsync(host, token).ConfigureAwait(false);
-        return await ConnectAsync(addresses, port, token).ConfigureAwait(false);
-    }
+    public static Task<Socket> ConnectAsync(string host, int port, CancellationToken token) =>
+        ConnectAsync(HostResolver.OfSystem.Start(host), port, token);
 
-    /// <summary>Connects to the first of a host's addresses that accepts.</summary>
-    /// <exception cref="SocketException">All addresses failed.</exception>
-    public static Task<Socket> ConnectAsync(IPAddress[] addresses, int port, CancellationToken token) =>
-        RaceAsync(addresses, (address, ended) => AttemptAsync(address, port, ended), TimeProvider.System, token);
+    /// <inheritdoc cref="ConnectAsync(string, int, CancellationToken)"/>
+    public static Task<Socket> ConnectAsync(HostLookup lookup, int port, CancellationToken token) =>
+        DialAsync(lookup, (address, ended) => AttemptAsync(address, port, ended), TimeProvider.System, token);
+
+    /// <summary>
+    /// Connects to the addresses of a lookup. While the resolver is late or failing, tries those that it gave before.
+    /// </summary>
+    public static async Task<Socket> DialAsync(
+        HostLookup lookup,
+        Func<IPAddress, CancellationToken, Task<Socket>> connect,
+        TimeProvider time,
+        CancellationToken token)
+    {
+        Task answer = lookup.Answer;
+        if (lookup.Known.Length > 0)
+        {
+            await answer.WaitAsync(lookup.Wait, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        if (lookup.Known.Length > 0 && (!answer.IsCompleted || HostResolver.HasFailed(answer)))
+        {
+            using var ended = CancellationTokenSource.CreateLinkedTokenSource(token);
+            var minimum = Task.Delay(KnownAddressTime, time, ended.Token);
+            var known = RaceAsync(lookup.Known, connect, time, ended.Token);
+            await Task.WhenAny(known, answer).ConfigureAwait(false);
+            if (HostResolver.HasFailed(answer))
+            {
+                await Task.WhenAny(known, minimum).ConfigureAwait(false);
+            }
+
+            var isConnected = known.IsCompletedSuccessfully;
+            await ended.CancelAsync().ConfigureAwait(false);
+            if (isConnected)
+            {
+                return await known.ConfigureAwait(false);
+            }
+
+            await CloseAsync(known).ConfigureAwait(false);
+        }
+
+        var addresses = await lookup.Answer.WaitAsync(token).ConfigureAwait(false);
+        return await RaceAsync(addresses, connect, time, token).ConfigureAwait(false);
+    }
 
     /// <summary>
     /// Starts the next attempt whenever one fails or the delay passes. Earlier attempts continue, because their

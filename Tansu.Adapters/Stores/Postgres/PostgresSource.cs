@@ -13,6 +13,9 @@ internal sealed class PostgresSource(
     PostgresSettings settings, PostgresHost host, Action<NpgsqlConnectionStringBuilder>? change = null)
     : IAsyncDisposable
 {
+    /// <summary>Shorter than the request timeout, so that a silent resolver is not reported as a slow server.</summary>
+    private const int MaxLookupSeconds = 8;
+
     private readonly ConcurrentDictionary<string, Lazy<NpgsqlDataSource>> _byAddress = new();
 
     /// <summary>Opens a connection. All errors on the way become errors of the driver.</summary>
@@ -49,14 +52,18 @@ internal sealed class PostgresSource(
         limit.CancelAfter(TimeSpan.FromSeconds(settings.Driver.Timeout));
         try
         {
-            var addresses = await Dialer.ResolveAsync(host.Address ?? host.Name, limit.Token).ConfigureAwait(false);
-            if (addresses is [var only])
+            var timeout = TimeSpan.FromSeconds(Math.Min(settings.Driver.Timeout * 0.8, MaxLookupSeconds));
+            var lookup = HostResolver.OfSystem.Start(host.Address ?? host.Name, timeout);
+            await ((Task)lookup.Answer).WaitAsync(lookup.Wait, limit.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (lookup.Answer is { IsCompletedSuccessfully: true, Result: [var only] })
             {
                 return only.ToString();
             }
 
             // The driver cannot adopt a socket. PostgreSQL logs no error for a connection that sends nothing.
-            using var probe = await Dialer.ConnectAsync(addresses, host.Port, limit.Token).ConfigureAwait(false);
+            using var probe = await Dialer.ConnectAsync(lookup with { Wait = TimeSpan.Zero }, host.Port, limit.Token)
+                .ConfigureAwait(false);
             return ((IPEndPoint)probe.RemoteEndPoint!).Address.ToString();
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)

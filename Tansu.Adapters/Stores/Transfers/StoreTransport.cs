@@ -49,7 +49,8 @@ internal sealed class StoreTransport(TimeSpan timeout, TimeProvider clock)
     public async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken token)
     {
         var server = context.DnsEndPoint;
-        var socket = await Dialer.ConnectAsync(server.Host, server.Port, token).ConfigureAwait(false);
+        var lookup = HostResolver.OfSystem.Start(server.Host, timeout * 0.8);
+        var socket = await Dialer.ConnectAsync(lookup, server.Port, token).ConfigureAwait(false);
         var connection = new WatchedConnection(socket, clock, closed => _connections.TryRemove(closed, out _));
         _connections[connection] = true;
         return connection;

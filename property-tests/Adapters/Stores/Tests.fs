@@ -66,6 +66,7 @@ let tests =
         LibpqVariables.tests
         CloudVariables.tests
         DeadAddresses.tests
+        SilentResolvers.tests
         Retries.tests
         FrozenClocks.tests
         FrozenBrokers.tests

@@ -97,8 +97,9 @@ internal sealed class S3NamedCredentials(Func<AWSCredentials> open, string failu
         var isDue = _loading is null || (_loading.IsCompleted && Clock.GetElapsedTime(_answeredAt) >= pause);
         if (isDue)
         {
-            // The driver reads files and starts processes synchronously, and requests with valid keys must not wait.
-            _loading = Task.Run(LoadAsync);
+            // The driver blocks on files, processes and the instance's metadata service, so keep it off the pool.
+            _loading = Task.Factory.StartNew(
+                LoadAsync, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default).Unwrap();
         }
 
         return isDue;
