@@ -71,6 +71,10 @@ internal sealed class LogListener(
                     await ListenAsync(connections.Server, () => isFailing = false, here.Token).ConfigureAwait(false);
                 }
             }
+            catch (PostgresException expired) when (expired.SqlState == PostgresErrorCodes.IdleSessionTimeout)
+            {
+                // The server is healthy, and so are the other connections.
+            }
 #pragma warning disable CA1031 // After any error try another connection, to keep listening.
             catch (Exception error)
 #pragma warning restore CA1031
@@ -118,8 +122,7 @@ internal sealed class LogListener(
             };
             using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
             limit.CancelAfter(connections.RequestTimeout);
-            await connection.Command($"LISTEN {LogAnnouncer.ChannelName}").RunAsync(limit.Token).ConfigureAwait(false);
-            announcer.ListenerProcessId = await connection.ScalarAsync(LogAnnouncer.BeListener, limit.Token).ConfigureAwait(false) as int? ?? 0;
+            announcer.ListenerProcessId = await connection.RunAsync(BeginAsync, limit.Token).ConfigureAwait(false);
             onConnected();
             foreach (var name in openLogNames())
             {
@@ -139,6 +142,15 @@ internal sealed class LogListener(
                 announcer.ListenerProcessId = 0;
             }
         }
+    }
+
+    /// <returns>The id of the server process that listens.</returns>
+    private static async Task<int> BeginAsync(NpgsqlConnection connection, CancellationToken token)
+    {
+        await connection.Command($"LISTEN {LogAnnouncer.ChannelName}").RunAsync(token).ConfigureAwait(false);
+        return await PostgresKeepalives.ApplyAsync(
+            connection, isShared: false, where => connection.ScalarAsync($"{LogAnnouncer.BeListener} {where}", token))
+            .ConfigureAwait(false) as int? ?? 0;
     }
 
     private void Signal(string logName)

@@ -267,18 +267,54 @@ internal sealed class PostgresConnections : IAsyncDisposable
         }
     }
 
+    /// <summary>Runs statements on a connection of the pool. Throws the driver's errors.</summary>
+    private async Task<T> RunOnPoolAsync<T>(
+        Func<NpgsqlConnection, CancellationToken, Task<T>> run, CancellationToken token)
+    {
+        while (true)
+        {
+            using var lease = await RentAsync(token).ConfigureAwait(false);
+            if (!lease.HasExpired)
+            {
+                var server = Server;
+                Transfer.Current!.Watch(() => IsLostAsync(server, lease.ProcessId));
+                return await lease.Connection.RunAsync((open, own) => RunGuardedAsync(open, run, own), token)
+                    .ConfigureAwait(false);
+            }
+
+            // Nothing was sent, so even an append can take another connection. The cause may be a failover.
+            await lease.Connection.CloseAsync().ConfigureAwait(false);
+            if (_settings.Hosts.Count > 1)
+            {
+                Interlocked.Increment(ref _failures);
+            }
+        }
+    }
+
+    /// <summary>Whether an overdue statement will never get a response.</summary>
+    private async Task<bool> IsLostAsync(PostgresServer server, int processId)
+    {
+        // Return to the caller first, which holds a lock.
+        await Task.Yield();
+
+        // A pooler hides the session in which a statement runs.
+        var asking = server.Found.SharesSessions ? Task.FromResult<bool?>(null) : server.IsLostAsync(processId);
+        await Task.WhenAny(asking, Task.Delay(PostgresSearch.Grace)).ConfigureAwait(false);
+        if (_settings.Hosts.Count > 1 && asking is not { IsCompletedSuccessfully: true, Result: not null })
+        {
+            await SearchAsync().ConfigureAwait(false);
+        }
+
+        return Server.Found.Host != server.Found.Host || await asking.ConfigureAwait(false) == true;
+    }
+
     /// <summary>
     /// Runs statements, and again after a restart of the server that has lost nothing. Throws the driver's errors, also
     /// for a commit that the synchronous standby has not confirmed. PostgreSQL reports such a commit as a success.
     /// </summary>
-    private async Task<T> RunOnPoolAsync<T>(
-        Func<NpgsqlConnection, CancellationToken, Task<T>> run, CancellationToken token)
+    private async Task<T> RunGuardedAsync<T>(
+        NpgsqlConnection connection, Func<NpgsqlConnection, CancellationToken, Task<T>> run, CancellationToken token)
     {
-        using var lease = await RentAsync(token).ConfigureAwait(false);
-        var (server, connection) = (Server, lease.Connection);
-
-        // A pooler hides the session in which a statement runs.
-        Transfer.Current!.Watch(server.Found.SharesSessions ? null : () => server.IsIdleAsync(lease.ProcessId));
         var isUnconfirmed = false;
         NoticeEventHandler onNotice = (_, said) => isUnconfirmed |= said.Notice.Routine == "SyncRepWaitForLSN";
         connection.Notice += onNotice;
@@ -397,22 +433,29 @@ internal sealed class PostgresConnections : IAsyncDisposable
         return size;
     }
 
-    private async Task OnOpenedAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
+    private async Task<int> OnOpenedAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
     {
-        await CheckAsync(server, connection, token).ConfigureAwait(false);
+        var processId = await PostgresKeepalives
+            .ApplyAsync(connection, server.Found.SharesSessions, where => CheckAsync(server, connection, where, token))
+            .ConfigureAwait(false);
         if (Quota.IsScarce || server.Pool.Size < _settings.Driver.MaxPoolSize)
         {
             await Quota.CountAsync(server, connection, token).ConfigureAwait(false);
         }
+
+        return processId;
     }
 
     /// <summary>Checks a new connection for everything that was checked when the store was opened.</summary>
     /// <remarks>
     /// A standby or a pooler may have replaced the server since then, or the tables may have been migrated.
     /// </remarks>
-    private async Task CheckAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
+    /// <returns>The id of the server process.</returns>
+    private async Task<int> CheckAsync(
+        PostgresServer server, NpgsqlConnection connection, string where, CancellationToken token)
     {
-        using var command = connection.Command("SELECT version, pg_is_in_recovery(), pg_backend_pid() FROM tansu_schema");
+        using var command = connection.Command(
+            $"SELECT version, pg_is_in_recovery(), pg_backend_pid() FROM tansu_schema {where}");
         var row = await command.ExecuteReaderAsync(token).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {
@@ -431,6 +474,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
                 Use(server.Found with { SharesSessions = true });
                 throw new StoreUnavailableException($"{Description} is now behind a pooler");
             }
+
+            return row.GetInt32(2);
         }
     }
 }

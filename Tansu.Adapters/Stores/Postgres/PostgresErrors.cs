@@ -38,7 +38,9 @@ internal static class PostgresErrors
     {
         PostgresException said when IsConnectionLimit(said) => false,
         PostgresException said => said.SqlState.StartsWith("08", StringComparison.Ordinal)
-            || said.SqlState is PostgresErrorCodes.AdminShutdown or PostgresErrorCodes.CrashShutdown or PostgresErrorCodes.CannotConnectNow
+
+            // The server has ended the session: a shutdown, or one of its timeouts for sessions and transactions.
+            || said.SqlState is ['5', '7', 'P', ..] or "25P03" or "25P04"
 
             // The server has become a standby, or a proxy leads to one.
             || said.SqlState == PostgresErrorCodes.ReadOnlySqlTransaction,
@@ -77,7 +79,8 @@ internal static class PostgresErrors
             {
                 SqlState: PostgresErrorCodes.DeadlockDetected or PostgresErrorCodes.SerializationFailure
                     or PostgresErrorCodes.LockNotAvailable or PostgresErrorCodes.QueryCanceled
-                    or PostgresErrorCodes.AdminShutdown,
+                    or PostgresErrorCodes.AdminShutdown or PostgresErrorCodes.InsufficientResources
+                    or PostgresErrorCodes.OutOfMemory,
             } => RetryVerdict.Transient,
 
             // A connection broke during its login. A server that rejects connections stays away for longer.

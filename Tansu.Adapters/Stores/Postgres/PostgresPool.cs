@@ -9,12 +9,12 @@ namespace Tansu.Adapters.Stores;
 /// </summary>
 /// <param name="source">Opens unpooled connections.</param>
 /// <param name="maxWait">How long a caller waits while all connections are in use.</param>
-/// <param name="onOpened">Checks each new connection.</param>
+/// <param name="onOpened">Checks each new connection, and returns the id of its server process.</param>
 /// <param name="onRejected">Called when the server has no free connection. Must shrink the pool.</param>
 internal sealed class PostgresPool(
     PostgresSource source,
     TimeSpan maxWait,
-    Func<NpgsqlConnection, CancellationToken, Task> onOpened,
+    Func<NpgsqlConnection, CancellationToken, Task<int>> onOpened,
     Action<PostgresPool> onRejected) : IDisposable
 {
     private readonly Lock _gate = new();
@@ -134,7 +134,7 @@ internal sealed class PostgresPool(
 
         try
         {
-            await onOpened(connection, cancellationToken).ConfigureAwait(false);
+            lease.ProcessId = await connection.RunAsync(onOpened, cancellationToken).ConfigureAwait(false);
             return lease;
         }
         catch
@@ -226,9 +226,14 @@ internal sealed class PostgresPool(
     {
         public NpgsqlConnection Connection => connection;
 
-        public int ProcessId { get; } = connection.ProcessID;
+        /// <summary>The server's own number. A proxy gives the driver another one.</summary>
+        public int ProcessId { get; set; }
 
-        public long IdleSince { get; set; }
+        public long IdleSince { get; set; } = Stopwatch.GetTimestamp();
+
+        /// <summary>Whether the server has ended the idle session. Busy connections are not checked.</summary>
+        public bool HasExpired =>
+            Stopwatch.GetElapsedTime(IdleSince).TotalSeconds >= 1 && connection.IsClosedByServer();
 
         public void Dispose() => pool.Return(this);
     }

@@ -91,7 +91,7 @@ internal sealed class PostgresQuota(PostgresSettings settings, Action<string>? n
             IsScarce = free < Math.Max(2 * maxSize, FreeForListener);
             if (free <= 0)
             {
-                // Cancel on another thread: the driver may block while it cancels the listener's statement.
+                // Cancel on another thread: the listener must not continue inside this lock.
                 _ = _exhausted.CancelAsync();
             }
             else if (free >= FreeForListener && _exhausted.IsCancellationRequested)

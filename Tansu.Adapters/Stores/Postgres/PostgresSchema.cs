@@ -108,7 +108,7 @@ internal static class PostgresSchema
     /// Checks the server and the tables, and creates missing tables. Throws the driver's errors and the exceptions of
     /// <see cref="IStore"/>.
     /// </summary>
-    /// <param name="source">Opens connections.</param>
+    /// <param name="connection">A connection to the server.</param>
     /// <param name="settings">The settings from the URL.</param>
     /// <param name="host">The server.</param>
     /// <param name="options">The store's options.</param>
@@ -116,7 +116,7 @@ internal static class PostgresSchema
     /// <param name="cancellationToken">Abandons the call. The tables then exist completely or not at all.</param>
     /// <returns>Whether a pooler lets connections share sessions, and the server's identity.</returns>
     public static async Task<(bool SharesSessions, PostgresProcess Process)> PrepareAsync(
-        PostgresSource source,
+        NpgsqlConnection connection,
         PostgresSettings settings,
         PostgresHost host,
         StoreOptions options,
@@ -124,47 +124,45 @@ internal static class PostgresSchema
         CancellationToken cancellationToken)
     {
         var store = settings.Description;
-        var connection = await source.OpenAsync(cancellationToken).ConfigureAwait(false);
-        await using (connection.ConfigureAwait(false))
+        var (hasTables, sharesSessions) = await CheckServerAsync(
+            connection, settings, host, options.OnNotice, cancellationToken).ConfigureAwait(false);
+        settings.IgnoredLocation?.Check(store, hasTables, options);
+        if (!hasTables)
         {
-            var (hasTables, sharesSessions) = await CheckServerAsync(connection, settings, host, options.OnNotice, cancellationToken).ConfigureAwait(false);
-            settings.IgnoredLocation?.Check(store, hasTables, options);
-            if (!hasTables)
-            {
-                if (await connection.ScalarAsync(FindDeniedSchema, cancellationToken) is string denied)
-                {
-                    throw new StoreRefusedException(
-                        $"{store}: role {settings.User} lacks USAGE on schema {denied}: ask its owner to GRANT it.");
-                }
-
-                if (options.IsReadOnly)
-                {
-                    throw new StoreRefusedException($"{store} holds no cluster.") { IsAbsent = true };
-                }
-
-                await MigrateAsync(connection, cancellationToken).ConfigureAwait(false);
-            }
-
-            CheckVersion(store, await ReadVersionAsync(connection, cancellationToken).ConfigureAwait(false));
-            if (!options.IsReadOnly && await connection.ScalarAsync(MissingRights, cancellationToken).ConfigureAwait(false) is string missing)
+            if (await connection.ScalarAsync(FindDeniedSchema, cancellationToken) is string denied)
             {
                 throw new StoreRefusedException(
-                    $"{store}: role {settings.User} lacks {missing}: ask the owner of the tables to GRANT it.");
+                    $"{store}: role {settings.User} lacks USAGE on schema {denied}: ask its owner to GRANT it.");
             }
 
-            if (!options.IsReadOnly)
+            if (options.IsReadOnly)
             {
-                await CloseTablesAsync(connection, store, options.OnNotice, cancellationToken).ConfigureAwait(false);
+                throw new StoreRefusedException($"{store} holds no cluster.") { IsAbsent = true };
             }
 
-            if (publications is not null)
-            {
-                await publications.CheckIfDueAsync(connection, cancellationToken).ConfigureAwait(false);
-            }
-
-            var process = await PostgresProcess.ReadAsync(connection, store, cancellationToken).ConfigureAwait(false);
-            return (sharesSessions, process);
+            await MigrateAsync(connection, cancellationToken).ConfigureAwait(false);
         }
+
+        CheckVersion(store, await ReadVersionAsync(connection, cancellationToken).ConfigureAwait(false));
+        if (!options.IsReadOnly
+            && await connection.ScalarAsync(MissingRights, cancellationToken).ConfigureAwait(false) is string missing)
+        {
+            throw new StoreRefusedException(
+                $"{store}: role {settings.User} lacks {missing}: ask the owner of the tables to GRANT it.");
+        }
+
+        if (!options.IsReadOnly)
+        {
+            await CloseTablesAsync(connection, store, options.OnNotice, cancellationToken).ConfigureAwait(false);
+        }
+
+        if (publications is not null)
+        {
+            await publications.CheckIfDueAsync(connection, cancellationToken).ConfigureAwait(false);
+        }
+
+        var process = await PostgresProcess.ReadAsync(connection, store, cancellationToken).ConfigureAwait(false);
+        return (sharesSessions, process);
     }
 
     /// <exception cref="StoreRefusedException">The tables have a version that this build does not know.</exception>

@@ -16,7 +16,7 @@ internal static class PostgresSearch
     private const int TimelineDigits = 8;
 
     /// <summary>How long to wait for other servers once one has said that it accepts writes.</summary>
-    private static readonly TimeSpan Grace = TimeSpan.FromSeconds(1);
+    public static readonly TimeSpan Grace = TimeSpan.FromSeconds(1);
 
     /// <summary>Asks all servers at the same time, and returns the one that accepts writes.</summary>
     /// <remarks>
@@ -57,8 +57,6 @@ internal static class PostgresSearch
 
         if (!all.IsCompleted)
         {
-            // Do not wait for this: to cancel a statement, the driver connects once more, which takes long if the
-            // server is gone.
             _ = asking.CancelAsync();
         }
 
@@ -75,7 +73,9 @@ internal static class PostgresSearch
                 var connection = await source.OpenAsync(cancellationToken).ConfigureAwait(false);
                 await using (connection.ConfigureAwait(false))
                 {
-                    return await AskAsync(settings, host, newest, connection, cancellationToken).ConfigureAwait(false);
+                    return await connection
+                        .RunAsync((open, token) => AskAsync(settings, host, newest, open, token), cancellationToken)
+                        .ConfigureAwait(false);
                 }
             }
         }

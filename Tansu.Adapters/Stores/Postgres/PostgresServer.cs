@@ -16,25 +16,28 @@ internal sealed class PostgresServer : IAsyncDisposable
 
     private const int PreparedStatements = 28;
 
-    private const string FindIdle =
+    /// <summary>After a failover, the same name leads to a server that does not have the session.</summary>
+    private const string FindLost =
         """
-        SELECT 1 FROM pg_stat_activity
-        WHERE pid = $1 AND state LIKE 'idle%' AND state_change < clock_timestamp() - interval '2 seconds'
+        SELECT NOT pg_is_in_recovery() AND NOT EXISTS (
+            SELECT FROM pg_stat_activity
+            WHERE pid = $1
+                AND (state LIKE 'idle%' AND state_change < clock_timestamp() - interval '2 seconds') IS NOT TRUE)
         """;
 
-    private static readonly TimeSpan FindIdleTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan FindLostTimeout = TimeSpan.FromSeconds(3);
 
     private readonly PostgresSource _preparing;
 
     /// <summary>Prepares the sources of connections, and opens none.</summary>
     /// <param name="settings">The settings from the URL.</param>
     /// <param name="found">The server.</param>
-    /// <param name="onOpened">Checks each new connection of the pool.</param>
+    /// <param name="onOpened">Checks each new connection of the pool, and returns its server process.</param>
     /// <param name="quota">Sets the size of the pool.</param>
     public PostgresServer(
         PostgresSettings settings,
         PostgresFound found,
-        Func<PostgresServer, NpgsqlConnection, CancellationToken, Task> onOpened,
+        Func<PostgresServer, NpgsqlConnection, CancellationToken, Task<int>> onOpened,
         PostgresQuota quota)
     {
         Found = found;
@@ -65,28 +68,29 @@ internal sealed class PostgresServer : IAsyncDisposable
     public PostgresSource Waiting { get; }
 
     /// <summary>
-    /// Asks on a new connection whether a session is idle. An overdue statement or its result was then lost on the way.
+    /// Asks on a new connection whether a session is idle or gone. An overdue statement or its result was then lost.
     /// Silence alone proves nothing, because a statement may wait for a lock, the disk or a standby.
     /// </summary>
-    public async Task<bool> IsIdleAsync(int processId)
+    /// <returns>Null if the server does not say.</returns>
+    public async Task<bool?> IsLostAsync(int processId)
     {
-        // Return to the caller first, which holds a lock.
-        await Task.Yield();
         try
         {
-            using var limit = new CancellationTokenSource(FindIdleTimeout);
+            using var limit = new CancellationTokenSource(FindLostTimeout);
             var connection = await Single.OpenAsync(limit.Token).ConfigureAwait(false);
             await using (connection.ConfigureAwait(false))
             {
                 var session = PostgresCommands.Parameter(processId);
-                return await connection.ScalarAsync(FindIdle, limit.Token, session).ConfigureAwait(false) is not null;
+                return await connection
+                    .RunAsync((open, token) => open.ScalarAsync(FindLost, token, session), limit.Token)
+                    .ConfigureAwait(false) as bool?;
             }
         }
         catch (Exception error) when (
             PostgresErrors.IsOfDriver(error) || error is StoreException or ObjectDisposedException)
         {
             // The statement has ended, or its timeout will end it.
-            return false;
+            return null;
         }
     }
 

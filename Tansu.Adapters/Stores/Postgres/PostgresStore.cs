@@ -110,9 +110,11 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
                 var publications = options is { IsReadOnly: false, OnNotice: { } onNotice }
                     ? new PostgresPublications(settings.Description, onNotice)
                     : null;
-                var (sharesSessions, process) = await PostgresSchema
-                    .PrepareAsync(source, settings, found.Host, options, publications, limit.Token)
-                    .ConfigureAwait(false);
+                var connection = await source.OpenAsync(limit.Token).ConfigureAwait(false);
+                await using var closing = connection.ConfigureAwait(false);
+                var (sharesSessions, process) = await connection.RunAsync(
+                    (open, own) => PostgresSchema.PrepareAsync(open, settings, found.Host, options, publications, own),
+                    limit.Token).ConfigureAwait(false);
 
                 // Report these only after a success, because a start may repeat the opening many times.
                 foreach (var notice in settings.Notices)

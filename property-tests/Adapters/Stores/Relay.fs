@@ -14,6 +14,7 @@ type Relay(target: int, ?host: IPAddress) =
     let mutable bytesPerSecond = infinity
     let mutable drops = 0
     let mutable resets = 0
+    let mutable hiddenBefore = 0
 
     let forward (source: NetworkStream) (sink: NetworkStream) =
         task {
@@ -32,10 +33,15 @@ type Relay(target: int, ?host: IPAddress) =
 
     let copy (source: TcpClient) (sink: TcpClient) =
         task {
+            let dropsAtStart = drops
+
             try
                 do! forward (source.GetStream()) (sink.GetStream())
             with _ ->
                 ()
+
+            if dropsAtStart < hiddenBefore then
+                do! Task.Delay(TimeSpan.FromMinutes 2.0)
 
             source.Dispose()
             sink.Dispose()
@@ -73,6 +79,11 @@ type Relay(target: int, ?host: IPAddress) =
 
     /// Silently discards all further bytes of the open connections.
     member _.DropConnections() = drops <- drops + 1
+
+    /// Drops the open connections, and does not pass on that one side has closed them.
+    member _.HideConnections() =
+        drops <- drops + 1
+        hiddenBefore <- drops
 
     /// Closes each open connection when it next carries bytes.
     member _.ResetConnections() = resets <- resets + 1

@@ -60,6 +60,7 @@ let tests =
         Tier.ci PostgresRetries.tests
         Tier.ci PostgresReplication.tests
         Tier.ci PostgresSlowLinks.tests
+        Tier.ci PostgresSessions.tests
         Azure.tests
         AzureListings.tests
         AzureTokens.tests

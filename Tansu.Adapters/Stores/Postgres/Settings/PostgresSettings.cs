@@ -73,9 +73,8 @@ internal sealed partial class PostgresSettings
         Driver.TcpKeepAliveTime = parameters.KeepAliveSeconds;
         Driver.TcpKeepAliveInterval = parameters.KeepAliveSeconds > 0 ? parameters.KeepAliveInterval : 0;
 
-        // Every call has a time limit of its own. Once it has passed, no late answer from the server may count.
+        // Every call has a time limit of its own, which PostgresCancellation enforces.
         Driver.CommandTimeout = 0;
-        Driver.CancellationTimeout = -1;
 
         // The store changes no session, so no session needs a reset.
         Driver.NoResetOnClose = true;
