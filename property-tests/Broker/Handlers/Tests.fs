@@ -59,6 +59,7 @@ let tests =
         GroupLooking.tests
         GroupsEverywhere.tests
         GroupTimes.tests
+        RecordLags.tests
         TimeLags.tests
         AbandonedGroups.tests
         ExpiredRecords.tests

@@ -398,6 +398,7 @@ let private limits = [
         let excerpt = api.Get "group?group=wide"
         let offsets = excerpt["groups"].[0] |> column "offsets" "topic"
         Expect.equal (string excerpt["excerptOf"].["partitions"], offsets.Head) ("10001", "t") "the most lag first"
+        Expect.equal (column "groups" "totalLag" excerpt) [ "1" ] "the lag of all partitions"
         api.Must("DELETE", "groups", """["wide"]""") |> ignore
 
         // The names are longer than the console's limit together.
