@@ -54,25 +54,9 @@ internal sealed class CoordinatorListWork(BrokerAccess common, RequestContext co
     private long? LagOf(Group group, string? onlyTopic)
     {
         long? total = null;
-        foreach (var (key, committed) in group.Offsets)
+        foreach (var position in GroupProgress.PositionsOf(group, id => Counted(id.Value, onlyTopic)))
         {
-            if (committed.Offset >= 0 && Counted(key.TopicId.Value, onlyTopic) is { } topic && topic.Has(key.Partition))
-            {
-                var partition = PartitionOf(topic, key.Partition);
-                var next = Math.Max(committed.Offset, partition.LogStartOffset);
-                total = (total ?? 0) + Math.Max(0, partition.HighWatermark - next);
-            }
-        }
-
-        var shared = ShareState.ofGroup(group).Progress.Keys.Select(id => Counted(id, onlyTopic)).OfType<Topic>();
-        foreach (var topic in shared)
-        {
-            foreach (var (key, progress) in GroupProgress.In(group, topic).Where(one => topic.Has(one.Key.Partition)))
-            {
-                var partition = PartitionOf(topic, key.Partition);
-                var lag = SharePartitionModule.lag(partition.LogStartOffset, partition.HighWatermark, progress);
-                total = (total ?? 0) + lag;
-            }
+            total = (total ?? 0) + position.LagIn(PartitionOf(position.Topic, position.Partition));
         }
 
         return total;

@@ -140,11 +140,9 @@ internal sealed class LagMetrics(Cluster cluster, TopicDirectory topics, LagWatc
 
         var positions = group is { Kind.IsShare: true }
             ? GroupProgress.PositionsIn(group, one.Topic)
-            : one.Partitions.Zip(one.Offsets, (index, last) =>
-                new GroupPosition(one.Topic, index, last.Offset, last.CommitTimeMs));
-        var measured = watch.Measure(
-            one.Group, group, positions.Where(at => at.Offset >= 0 && one.Topic.Has(at.Partition)));
-        expiredRecords = PartitionLag.TotalExpired(measured);
+            : one.PositionsIn(one.Topic);
+        var measured = watch.Measure(one.Group, group, positions);
+        expiredRecords = measured.Sum(static lag => lag.ExpiredRecords);
         return one.Lag == 0 ? 0 : PartitionLag.LongestMs(measured);
     }
 

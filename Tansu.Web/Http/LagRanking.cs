@@ -4,12 +4,11 @@ using Tansu.Engine;
 
 namespace Tansu.Web.Http;
 
-/// <summary>A committed offset with its time.</summary>
-internal readonly record struct Commit(long Offset, long CommitTimeMs);
+/// <summary>A committed offset with its time, in less memory than a <see cref="GroupPosition"/>.</summary>
+internal readonly record struct Commit(int Partition, long Offset, long CommitTimeMs);
 
 /// <summary>A group's committed offsets in a topic, as read at a timestamp of the clock.</summary>
-internal sealed record TopicLag(
-    ClusterShard Shard, string Group, Topic Topic, int[] Partitions, Commit[] Offsets, long ReadAt)
+internal sealed record TopicLag(ClusterShard Shard, string Group, Topic Topic, Commit[] Offsets, long ReadAt)
 {
     public long Lag { get; init; }
 
@@ -17,6 +16,11 @@ internal sealed record TopicLag(
 
     /// <summary>The time of the group's last commit or member, in milliseconds since 1970.</summary>
     public long ActiveMs { get; init; }
+
+    /// <summary>The positions of these offsets, in a version of the topic.</summary>
+    public IEnumerable<GroupPosition> PositionsIn(Topic topic) => Offsets
+        .Where(one => one.Offset >= 0 && topic.Has(one.Partition))
+        .Select(one => new GroupPosition(topic, one.Partition, one.Offset, one.CommitTimeMs));
 }
 
 /// <summary>Computes the lags of groups in their topics, and chooses those that get a series.</summary>
@@ -54,22 +58,14 @@ internal sealed class LagRanking(Cluster cluster, TopicDirectory topics, long re
     /// <summary>Adds the lags of a group.</summary>
     public void Add(ClusterShard shard, string groupId, Group group)
     {
-        var committed = group.Offsets.ToLookup(static one => one.Key.TopicId);
+        var committed = group.Offsets.ToLookup(
+            static one => one.Key.TopicId,
+            static one => new Commit(one.Key.Partition, one.Value.Offset, one.Value.CommitTimeMs));
         var activeMs = group.Offsets.Values.Select(static one => one.CommitTimeMs).Append(group.EmptySinceMs).Max();
         foreach (var topic in GroupProgress.TopicsOf(group, _catalog))
         {
             Pairs++;
-            var (partitions, offsets) = (new List<int>(), new List<Commit>());
-            foreach (var (key, offset) in committed[topic.Id])
-            {
-                partitions.Add(key.Partition);
-                offsets.Add(new(offset.Offset, offset.CommitTimeMs));
-            }
-
-            var one = new TopicLag(shard, groupId, topic, [.. partitions], [.. offsets], readAt)
-            {
-                ActiveMs = activeMs,
-            };
+            var one = new TopicLag(shard, groupId, topic, [.. committed[topic.Id]], readAt) { ActiveMs = activeMs };
             Keep(
                 group.Kind.IsShare ? one with { Lag = ShareLag(group, topic) } : Measure(one, topic),
                 hasMembers: !group.Members.IsEmpty);
@@ -136,24 +132,18 @@ internal sealed class LagRanking(Cluster cluster, TopicDirectory topics, long re
     {
         var (partitions, size) = EndsOf(topic);
         var lag = 0L;
-        for (var index = 0; index < one.Offsets.Length; index++)
+        foreach (var position in one.PositionsIn(topic))
         {
-            var offset = one.Offsets[index].Offset;
-            if (offset >= 0 && partitions.ElementAtOrDefault(one.Partitions[index]) is { } partition)
-            {
-                var next = Math.Max(partition.LogStartOffset, offset);
-                lag += Math.Max(0, partition.HighWatermark - next);
-                size -= partition.HighWatermark - partition.LogStartOffset;
-            }
+            var partition = partitions[position.Partition];
+            lag += position.LagIn(partition);
+            size -= partition.HighWatermark - partition.LogStartOffset;
         }
 
         return one with { Lag = lag, RecordsWithoutCommit = size };
     }
 
-    private long ShareLag(Group group, Topic topic) => GroupProgress.In(group, topic).Sum(one =>
-        EndsOf(topic).Partitions.ElementAtOrDefault(one.Key.Partition) is { } partition
-            ? SharePartitionModule.lag(partition.LogStartOffset, partition.HighWatermark, one.Progress)
-            : 0);
+    private long ShareLag(Group group, Topic topic) =>
+        GroupProgress.PositionsIn(group, topic).Sum(one => one.LagIn(EndsOf(topic).Partitions[one.Partition]));
 
     /// <summary>Looks at each topic once, since thousands of groups may each read one of its partitions.</summary>
     private (Partition[] Partitions, long Size) EndsOf(Topic topic)

@@ -85,22 +85,19 @@ internal sealed class GroupCall(Cluster cluster, IAuthorizer authorizer, Connect
     private IEnumerable<GroupOffset> OffsetsOf(Group group)
     {
         var topics = GroupProgress.TopicsOf(group, cluster.Catalog).Where(one => Allows(ResourceType.Topic, one.Name));
-        foreach (var topic in topics)
+        foreach (var position in topics.SelectMany(topic => GroupProgress.PositionsIn(group, topic)))
         {
-            foreach (var (key, progress) in GroupProgress.In(group, topic).Where(one => topic.Has(one.Key.Partition)))
+            var partition = cluster.ShardOf(position.Topic, position.Partition).Partition(position.Key);
+            var hasCommit = group.Offsets.TryGetValue(position.Key, out var stored);
+            var committed = new CommittedOffset(position.Offset, -1, hasCommit ? stored.Metadata : "")
             {
-                var partition = cluster.ShardOf(topic, key.Partition).Partition(key);
-                var hasCommit = group.Offsets.TryGetValue(key, out var stored);
-                var committed = new CommittedOffset(progress.ShareStartOffset, -1, hasCommit ? stored.Metadata : "")
-                {
-                    Lag = SharePartitionModule.lag(partition.LogStartOffset, partition.HighWatermark, progress),
-                };
-                yield return new(new(topic.Name, key.Partition), committed, partition.HighWatermark, null)
-                {
-                    Start = partition.LogStartOffset,
-                    CommitTimeMs = hasCommit ? stored.CommitTimeMs : null,
-                };
-            }
+                Lag = position.LagIn(partition),
+            };
+            yield return new(new(position.Topic.Name, position.Partition), committed, partition.HighWatermark, null)
+            {
+                Start = partition.LogStartOffset,
+                CommitTimeMs = hasCommit ? position.CommitTimeMs : null,
+            };
         }
     }
 

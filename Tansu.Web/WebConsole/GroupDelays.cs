@@ -123,7 +123,7 @@ internal sealed class GroupDelays(
         return new(groupId, PartitionLag.LongestMs(shown), stalled, !group.Members.IsEmpty)
         {
             Rank = GroupProgress.RankOf(group, positions),
-            ExpiredRecords = PartitionLag.TotalExpired(shown),
+            ExpiredRecords = shown.Sum(static one => one.ExpiredRecords),
             IsUndecided = Array.Exists(shown, static one => one.IsUndecided),
         };
     }
