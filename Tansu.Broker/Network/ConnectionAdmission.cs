@@ -1,4 +1,3 @@
-using Microsoft.FSharp.Collections;
 using Tansu.Broker.Usage;
 using Tansu.Client;
 using Tansu.Domain.Clients;
@@ -23,18 +22,12 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
     private static readonly TimeSpan MaxSilence = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan MaxLoginTime = TimeSpan.FromSeconds(3);
 
-    /// <summary>Rejected clients reconnect often, so they share a census for this long.</summary>
-    private static readonly TimeSpan MaxCensusAge = TimeSpan.FromMilliseconds(100);
-
     private readonly Lock _lock = new();
 
     /// <summary>The connections within the limit, each with its user, client id and address.</summary>
     private readonly Dictionary<Connection, string[]> _admitted = [];
     private readonly HashSet<Connection> _newcomers = [];
     private readonly HashSet<Connection> _tools = [];
-    private FSharpMap<string, FormerWeight> _former = new([]);
-    private Holding<Connection>? _census;
-    private long _censusAt;
 
     /// <summary>Whether the limit is reached.</summary>
     public bool IsFull
@@ -47,6 +40,13 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
             }
         }
     }
+
+    /// <summary>Leaves out connections in their login, since closing one would look like a wrong password.</summary>
+    private HolderCensus<Connection> Census => field ??= new(
+        _admitted.Keys.Where(static one => !one.Wire.AwaitsLogin || one.Wire.Age >= MaxLoginTime), PlaceOf, clock)
+    {
+        SharedHolder = ConnectionInfo.Anonymous,
+    };
 
     /// <summary>Adds a connection that has not started yet. False if it is a newcomer above the limit.</summary>
     public bool Add(Connection connection)
@@ -90,23 +90,21 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
                 }
 
                 // Unauthenticated clients may belong to several teams, and never displace authenticated ones.
-                var all = Census();
                 var found = holder[0] == ConnectionInfo.Anonymous
-                    ? Displacement.find(_former, all, holder, sharedNames: 1, growth: 1, needed: 1)
-                    : Displacement.find(_former, all, holder[..1], sharedNames: 0, growth: 1, needed: 1);
+                    ? Census.Displace(holder, sharedNames: 1, growth: 1, needed: 1)
+                    : Census.Displace(holder[..1], sharedNames: 0, growth: 1, needed: 1);
                 if (found.Length == 0)
                 {
                     return connection;
                 }
 
                 displaced = found[0];
-                _admitted.Remove(displaced, out var loser);
-                _former = Displacement.displaced(loser![0], Displacement.displaced(loser[1], _former));
+                _admitted.Remove(displaced);
             }
 
             _newcomers.Remove(connection);
             _admitted.Add(connection, holder);
-            _census = null;
+            Census.Invalidate();
             return displaced;
         }
     }
@@ -127,7 +125,11 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
     {
         lock (_lock)
         {
-            _census = _admitted.Remove(connection) ? null : _census;
+            if (_admitted.Remove(connection))
+            {
+                Census.Invalidate();
+            }
+
             _newcomers.Remove(connection);
             _tools.Remove(connection);
         }
@@ -138,14 +140,14 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
     {
         lock (_lock)
         {
-            if (Census() is not { Weight: > 0 } all)
+            if (Census.Take() is not { Weight: > 0 } all)
             {
                 return null;
             }
 
-            var user = Displacement.suspect(_former, all, all);
-            var client = Displacement.suspect(_former, all, user);
-            var address = Displacement.suspect(_former, all, client);
+            var user = Census.SuspectIn(all, all);
+            var client = Census.SuspectIn(all, user);
+            var address = Census.SuspectIn(all, client);
             var origin = $"{address.Weight} of them from {address.HolderName}";
             return user.HolderName == ConnectionInfo.Anonymous
                 ? $"The likely cause is the client id '{client.HolderName}': {client.Weight} of {all.Weight} "
@@ -164,24 +166,6 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
         var silence = wire.Tls is { IsInHandshake: true } tls ? tls.WaitedForClient : wire.SinceActivity;
         var isLoggingIn = newcomer.Info.Login?.Exchange is not null;
         return wire.Age >= MaxLoginTime || (!newcomer.IsBusy && !isLoggingIn && silence >= MaxSilence);
-    }
-
-    /// <summary>Leaves out connections in their login, since closing one would look like a wrong password.</summary>
-    private Holding<Connection> Census()
-    {
-        if (_census is null || clock.GetElapsedTime(_censusAt) >= MaxCensusAge)
-        {
-            var counted = _admitted.Keys.Where(static one => !one.Wire.AwaitsLogin || one.Wire.Age >= MaxLoginTime);
-            _census = Displacement.census(counted.Select(PlaceOf).ToArray());
-            _censusAt = clock.GetTimestamp();
-            var anonymous = _census.Parts.Value.Where(static one => one.HolderName == ConnectionInfo.Anonymous);
-            foreach (var holding in anonymous.Append(_census))
-            {
-                _former = Displacement.remember(clock.GetUtcNow().ToUnixTimeMilliseconds(), _census, holding, _former);
-            }
-        }
-
-        return _census;
     }
 
     private Place<Connection> PlaceOf(Connection one) => new(

@@ -1,5 +1,5 @@
-using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Threads;
+using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Domain;
@@ -25,12 +25,13 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
 
     private readonly Lock _lock = new();
     private readonly Dictionary<(string GroupId, string MemberId), ShareSession> _sessions = [];
-    private FSharpMap<string, FormerWeight> _former = new([]);
     private long _weight;
     private long _lastNumber;
 
     /// <summary>The most sessions (<c>group.share.max.share.sessions</c>).</summary>
     public int MaxSessions { get; init; } = int.MaxValue;
+
+    private HolderCensus<ShareSession> Census => field ??= new(_sessions.Values, PlaceOf, clock);
 
     /// <summary>Opens or finds the session of a request, and changes its partitions.</summary>
     /// <param name="groupId">The group.</param>
@@ -84,7 +85,12 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
 
             session.NextEpoch = epoch == int.MaxValue ? 1 : epoch + 1;
             _sessions[(groupId, memberId)] = session;
-            _weight += session.Weight - before;
+            if (session.Weight != before)
+            {
+                _weight += session.Weight - before;
+                Census.Invalidate();
+            }
+
             if (session.Connection.Token != connection)
             {
                 session.Connection.Unregister();
@@ -140,6 +146,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
     {
         _sessions.Remove((session.GroupId, session.MemberId));
         _weight -= session.Weight;
+        Census.Invalidate();
         Invariant.Require(_sessions.Count > 0 || _weight == 0, "share sessions give back all their weight");
         session.Connection.Unregister();
     }
@@ -154,10 +161,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
             return true;
         }
 
-        var all = Displacement.census(_sessions.Values.Select(PlaceOf).ToArray());
-        _former = Displacement.remember(clock.GetUtcNow().ToUnixTimeMilliseconds(), all, all, _former);
-        displaced = Displacement.find(_former, all, [holder], sharedNames: 0, growth, needed);
-        _former = displaced is [var loser, ..] ? Displacement.displaced(loser.Holder, _former) : _former;
+        displaced = Census.Displace([holder], sharedNames: 0, growth, needed);
         Array.ForEach(displaced, Remove);
         return displaced.Length > 0;
     }

@@ -43,6 +43,8 @@ type FormerWeight = {
     GrownAtMs: int64
     /// Whether the holder was the likely cause while it had that weight.
     WasSuspect: bool
+    /// Whether the holder has lost a place since then, and so may take none back.
+    WasDisplaced: bool
 }
 
 /// Decides whose connections or share sessions give way when a broker has too many (decision 0096).
@@ -85,24 +87,27 @@ module Displacement =
     /// The weight that any holder may get, and never loses. A consumer alone needs up to three connections.
     let private shareOf (all: Holding<'Item>) = max 3L (all.Weight / 8L)
 
-    let private formerOf (name: string) (former: Map<string, FormerWeight>) =
-        former.TryFind name |> Option.fold (fun _ one -> one.PeakWeight) 0L
+    /// Finds the peak that a holder with this weight may still return to.
+    let private claimOf (name: string) (weight: int64) (former: Map<string, FormerWeight>) =
+        former.TryFind name
+        |> Option.filter (fun one -> not one.WasDisplaced && weight < one.PeakWeight)
 
     /// Keeps a displaced holder from taking its places back.
     let displaced (name: string) (former: Map<string, FormerWeight>) =
-        former.Change(name, Option.map (fun one -> { one with PeakWeight = 0L }))
+        former.Change(name, Option.map (fun one -> { one with WasDisplaced = true }))
+
+    /// Holders without a remembered growth count only if no other has one, and then by the age of their places.
+    let private lastToGrow (former: Map<string, FormerWeight>) (parts: Holding<'Item>[]) =
+        match parts |> Array.filter (fun one -> former.ContainsKey one.HolderName) with
+        | [||] -> parts |> Array.minBy _.MedianAgeMs
+        | known -> known |> Array.maxBy (fun one -> former[one.HolderName].GrownAtMs)
 
     let private suspectAmong (former: Map<string, FormerWeight>) (all: Holding<'Item>) (parts: Holding<'Item>[]) =
-        let growthOf one =
-            match former.TryFind one.HolderName with
-            | Some known -> known.GrownAtMs
-            | None -> -one.MedianAgeMs
-
         let large = parts |> Array.filter (fun one -> one.Weight > shareOf all)
 
         match large, large |> Array.filter (fun one -> 2L * one.IdleWeight > one.Weight) with
         | [||], _ -> parts |> Array.maxBy _.Weight
-        | _, [||] -> large |> Array.maxBy growthOf
+        | _, [||] -> lastToGrow former large
         | _, idle -> idle |> Array.maxBy _.IdleWeight
 
     /// Finds the part of a holding that most likely leaks. Of the parts above their share, that is one whose places are
@@ -115,31 +120,23 @@ module Displacement =
         let cause = lazy (suspect former all holding).HolderName
 
         let note (former: Map<string, FormerWeight>) one =
-            match former.TryFind one.HolderName with
-            | Some known when one.Weight < known.PeakWeight -> former
-            | Some known when known.PeakWeight = 0L || one.Weight < known.PeakWeight + shareOf all ->
-                former.Add(
-                    one.HolderName,
-                    {
-                        known with
-                            PeakWeight = one.Weight
-                            PeakAtMs = nowMs
-                            WasSuspect = (one.HolderName = cause.Value)
-                    }
-                )
-            | _ when one.Weight <= shareOf all -> former
-            | _ ->
-                let grownAtMs = nowMs - one.MedianAgeMs
+            let withPeak grownAtMs =
+                let peak = {
+                    PeakWeight = one.Weight
+                    PeakAtMs = nowMs
+                    GrownAtMs = grownAtMs
+                    WasSuspect = (one.HolderName = cause.Value)
+                    WasDisplaced = false
+                }
 
-                former.Add(
-                    one.HolderName,
-                    {
-                        PeakWeight = one.Weight
-                        PeakAtMs = nowMs
-                        GrownAtMs = grownAtMs
-                        WasSuspect = (one.HolderName = cause.Value)
-                    }
-                )
+                former.Add(one.HolderName, peak)
+
+            match former.TryFind one.HolderName with
+            | Some known when known.WasDisplaced -> withPeak known.GrownAtMs
+            | Some known when one.Weight < known.PeakWeight -> former
+            | Some known when one.Weight < known.PeakWeight + shareOf all -> withPeak known.GrownAtMs
+            | _ when one.Weight <= shareOf all -> former
+            | _ -> withPeak (nowMs - one.MedianAgeMs)
 
         let recent = former |> Map.filter (fun _ one -> nowMs - one.PeakAtMs < restartMs)
         Array.fold note recent holding.Parts.Value
@@ -171,16 +168,14 @@ module Displacement =
             let own = parts |> Array.tryFind (fun one -> one.HolderName = names[depth])
             let weight = own |> Option.fold (fun _ one -> one.Weight) 0L
             let idleWeight = own |> Option.fold (fun _ one -> one.IdleWeight) 0L
+            let claim = claimOf names[depth] weight former
 
             let ofIdlest () =
                 let victim =
                     parts |> Array.maxBy (fun one -> min one.IdleWeight (one.Weight - share))
 
                 // A healthy team can pause, so even its idle places go only to a smaller or a returning holder.
-                let isReturning =
-                    Map.tryFind names[depth] former
-                    |> Option.exists (fun (one: FormerWeight) -> weight < one.PeakWeight && not one.WasSuspect)
-
+                let isReturning = claim |> Option.exists (fun one -> not one.WasSuspect)
                 let kept = if isReturning then share else max share (weight + growth)
                 let spare = min (victim.Weight - kept) (victim.IdleWeight - idleWeight - growth)
                 victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)
@@ -188,7 +183,7 @@ module Displacement =
             let ofSuspect () =
                 let others = parts |> Array.filter (fun one -> one.HolderName <> names[depth])
 
-                if weight < max share (formerOf names[depth] former) && others.Length > 0 then
+                if (weight < share || claim.IsSome) && others.Length > 0 then
                     let victim = suspectAmong former all others
                     take needed (victim.Weight - max share (weight + growth)) (fun _ -> true) victim
                 else
