@@ -122,8 +122,7 @@ internal sealed class LagSearch(
         Dictionary<long, SearchResult>? results = null;
         try
         {
-            results = await new UnreadSearch(lookups, waiting[0].Shard, sight, _entryTimes)
-                .RunAsync(offsets, token);
+            results = await new UnreadSearch(lookups, waiting[0].Shard, sight, _entryTimes).RunAsync(offsets, token);
         }
         catch (Exception failure) when (failure is StoreException or RecordFormatException)
         {

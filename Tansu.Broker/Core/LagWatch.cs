@@ -150,7 +150,8 @@ internal sealed class LagWatch
     }
 
     /// <summary>Updates a group's positions, and returns those that have a lag or a recent loss.</summary>
-    private List<WatchedPosition> Observe(string groupId, Group? group, IEnumerable<GroupPosition> positions, long nowMs)
+    private List<WatchedPosition> Observe(
+        string groupId, Group? group, IEnumerable<GroupPosition> positions, long nowMs)
     {
         var watched = new List<WatchedPosition>();
         GroupPosition[] all = [.. positions];
