@@ -2,7 +2,6 @@ using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
 
 namespace Tansu.Broker.Fetching;
@@ -111,8 +110,10 @@ internal sealed class OffsetLookup(LookupBudget budget, ClusterShard shard, Part
                 continue;
             }
 
-            await budget.Chunks.HoldAsync(chunk.Length, rank: -chunk.Length, cancellationToken);
-            if (await SearchAndReleaseAsync(chunk, wanted).WaitAsync(cancellationToken) is { Offset: >= 0 } found)
+            var caches = chunk.Length <= MaxCachedChunkBytes;
+            var found = await budget.SearchAsync(
+                shard.Reader, chunk, caches, bytes => FirstIn(bytes, wanted), cancellationToken);
+            if (found.Offset >= 0)
             {
                 return found;
             }
@@ -121,26 +122,9 @@ internal sealed class OffsetLookup(LookupBudget budget, ClusterShard shard, Part
         return FoundOffset.None;
     }
 
-    /// <summary>Keeps the chunk's budget until the read has ended, even if the client has disconnected.</summary>
-    private async Task<FoundOffset> SearchAndReleaseAsync(Chunk chunk, Wanted wanted)
+    private static FoundOffset FirstIn(ReadOnlyMemory<byte> bytes, Wanted wanted)
     {
-        try
-        {
-            using var lease = new RecordLease();
-            var bytes = chunk.Length <= MaxCachedChunkBytes
-                ? await shard.Reader.ReadChunkAsync(chunk, lease, CancellationToken.None)
-                : await shard.Reader.PeekChunkAsync(chunk, lease);
-            return FirstAtOrAfter(bytes, wanted.TimestampMs, wanted.Offset, wanted.SkipsMarkers);
-        }
-        finally
-        {
-            budget.Chunks.Release(chunk.Length);
-        }
-    }
-
-    private static FoundOffset FirstAtOrAfter(
-        ReadOnlyMemory<byte> bytes, long timestampMs, long fromOffset, bool skipsMarkers)
-    {
+        var (timestampMs, fromOffset, skipsMarkers) = wanted;
         foreach (var batch in new RecordBatches(bytes))
         {
             if (batch.Header.MaxTimestamp < timestampMs

@@ -1,7 +1,6 @@
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine;
-using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
 
 namespace Tansu.Broker.Producing;
@@ -36,7 +35,9 @@ internal sealed class RetriedBatch(
         {
             if (chunk.MaxTimestampMs >= timestampMs)
             {
-                if (await CompareAsync(chunk) is { } isEqual)
+                var found = await budget.SearchAsync(
+                    shard.Reader, chunk, caches: false, Compare, CancellationToken.None);
+                if (found is { } isEqual)
                 {
                     return isEqual;
                 }
@@ -65,20 +66,6 @@ internal sealed class RetriedBatch(
     }
 
     /// <summary>Returns null if the chunk does not have the batch's first sequence.</summary>
-    private async Task<bool?> CompareAsync(Chunk chunk)
-    {
-        await budget.Chunks.HoldAsync(chunk.Length, rank: -chunk.Length, CancellationToken.None);
-        try
-        {
-            using var lease = new RecordLease();
-            return Compare(await shard.Reader.PeekChunkAsync(chunk, lease));
-        }
-        finally
-        {
-            budget.Chunks.Release(chunk.Length);
-        }
-    }
-
     private bool? Compare(ReadOnlyMemory<byte> chunk)
     {
         foreach (var (position, stored) in new RecordBatches(chunk))

@@ -3,7 +3,6 @@ using Tansu.Adapters.Stores;
 using Tansu.Codec.Records;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
-using Tansu.Engine.Reading;
 using Tansu.Engine.Work;
 
 namespace Tansu.Engine.Lag;
@@ -99,9 +98,9 @@ public sealed class UnreadSearch(
         var known = await shard.Reader.Index.WithAbortedAsync(partition, first, chunk.LastOffset + 1, token);
         var aborted = PartitionModule.abortedBetween(first, chunk.LastOffset + 1, known);
         var inside = Array.FindAll(offsets, from => from <= chunk.LastOffset);
-        await budget.Chunks.HoldAsync(chunk.Length, rank: -chunk.Length, token);
+        var firsts = await budget.SearchAsync(shard.Reader, chunk, caches: false, Search, token);
         var results = new List<(long, SearchResult)>();
-        foreach (var (from, found) in inside.Zip(await SearchAndReleaseAsync(chunk, inside, aborted).WaitAsync(token)))
+        foreach (var (from, found) in inside.Zip(firsts))
         {
             if (found is not var (offset, timestampMs))
             {
@@ -116,22 +115,11 @@ public sealed class UnreadSearch(
         }
 
         return results;
-    }
 
-    /// <summary>Keeps the chunk's budget until the read has ended, even if the search has timed out.</summary>
-    private async Task<(long Offset, long TimestampMs)?[]> SearchAndReleaseAsync(
-        Chunk chunk, long[] offsets, AbortedTransaction[] aborted)
-    {
-        try
+        (long Offset, long TimestampMs)?[] Search(ReadOnlyMemory<byte> bytes)
         {
-            using var lease = new RecordLease();
-            var bytes = await shard.Reader.PeekChunkAsync(chunk, lease);
             var ranges = new AbortedRanges(aborted);
-            return Array.ConvertAll(offsets, from => FirstIn(bytes, from, ranges));
-        }
-        finally
-        {
-            budget.Chunks.Release(chunk.Length);
+            return Array.ConvertAll(inside, from => FirstIn(bytes, from, ranges));
         }
     }
 

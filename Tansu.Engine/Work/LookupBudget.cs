@@ -1,4 +1,6 @@
 using Tansu.Adapters.Memory;
+using Tansu.Domain;
+using Tansu.Engine.Reading;
 
 namespace Tansu.Engine.Work;
 
@@ -16,6 +18,30 @@ public sealed class LookupBudget(long chunkBytes)
 
     /// <summary>The memory for the chunks that lookups search.</summary>
     public ByteBudget Chunks { get; } = new(chunkBytes);
+
+    /// <summary>Reads a chunk and searches its bytes. Only with <c>caches</c> does it enter the cache.</summary>
+    public async Task<T> SearchAsync<T>(
+        RecordsReader reader, Chunk chunk, bool caches, Func<ReadOnlyMemory<byte>, T> search, CancellationToken token)
+    {
+        await Chunks.HoldAsync(chunk.Length, rank: -chunk.Length, token);
+        return await SearchAndReleaseAsync().WaitAsync(token);
+
+        // The budget stays held until the read has ended, even if the caller has stopped waiting.
+        async Task<T> SearchAndReleaseAsync()
+        {
+            try
+            {
+                using var lease = new RecordLease();
+                return search(caches
+                    ? await reader.ReadChunkAsync(chunk, lease, CancellationToken.None)
+                    : await reader.PeekChunkAsync(chunk, lease));
+            }
+            finally
+            {
+                Chunks.Release(chunk.Length);
+            }
+        }
+    }
 
     /// <summary>
     /// Runs a lookup for each item, and starts no more after a failure. A request waits for one slot at a time, so
