@@ -26,9 +26,6 @@ internal sealed class QuotaManager(Func<CatalogState> catalog, QuotaSettings set
     private volatile QuotaIndex _index = new(Security.initial.Quotas);
     private long _tidiedAt = timeProvider.GetTimestamp();
 
-    /// <summary>The time over which the use is measured.</summary>
-    public QuotaSettings Settings => settings;
-
     /// <summary>The requests and connections that have exceeded a quota.</summary>
     public QuotaCounts Throttled { get; } = new();
 

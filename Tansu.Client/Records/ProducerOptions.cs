@@ -1,5 +1,3 @@
-using Tansu.Codec.Records;
-
 namespace Tansu.Client;
 
 /// <summary>Settings of a producer.</summary>
@@ -18,9 +16,6 @@ internal sealed class ProducerOptions
 
     /// <summary>The acknowledgement to wait for: 0 none, 1 the leader's, -1 that of all in-sync replicas.</summary>
     public short Acks { get; init; } = AllReplicas;
-
-    /// <summary>The compression of batches.</summary>
-    public CompressionCodec Codec { get; init; }
 
     /// <summary>The number of batches that may be in flight at once.</summary>
     public int InFlight { get; init; } = MostInFlight;

@@ -66,8 +66,6 @@ public sealed class PooledBytes : IDisposable
 
     internal void Advance(int count) => Length += count;
 
-    internal void Clear() => Length = 0;
-
     private static ArrayPool<byte> PoolOf(int length) => length <= MostSharedBytes ? ArrayPool<byte>.Shared : Large;
 
     private static byte[] Rent(int length) => PoolOf(length).Rent(length);

@@ -242,10 +242,6 @@ module GroupConfig =
     let validateAll (configs: Map<string, string>) : Result<Map<string, string>, string> =
         TopicConfig.validateEach validate configs
 
-    /// The effective value: the group's own, else Kafka's default.
-    let effective (definition: ConfigDefinition) (configs: Map<string, string>) =
-        configs.TryFind definition.Name |> Option.defaultValue definition.Default
-
     /// The beginning of the name of every dead-letter topic (`errors.deadletterqueue.topic.name.prefix`).
     [<Literal>]
     let DeadLetterPrefix = "dlq."

@@ -34,7 +34,7 @@ internal sealed class LatencyRun(KafkaClient client, PerfTask task)
     {
         var meter = new PerfMeter(errors);
         var codec = Codecs.Named(task.Compression);
-        var options = new ProducerOptions { Topic = task.Topic, Codec = codec, InFlight = 1 };
+        var options = new ProducerOptions { Topic = task.Topic, InFlight = 1 };
         await using var producer = await RecordProducer.OpenAsync(
             client, options, batch => _acknowledged.TrySetResult(Stopwatch.GetTimestamp()), stop.Token);
         await using var reading = new KafkaClient(client.Options);

@@ -59,7 +59,6 @@ internal sealed class ProduceRun(ClientOptions options, PerfTask task, PerfMeter
         {
             Topic = task.Topic,
             Acks = (short)task.Acks,
-            Codec = _codec,
             InFlight = task.InFlight,
             TransactionalId = task.TransactionRecords > 0 ? $"tansu-perf-{Guid.NewGuid():N}" : null,
         };

@@ -60,7 +60,12 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         // Read a file first, so that a mistyped path creates no topic.
         var file = task.WholeFile is null ? default : await WholeFile.ReadAsync(task, input, cancellationToken);
         await new TypedNames(client, errors).CreateIfNewTopicAsync(task.Topic, cancellationToken);
-        var options = new ProducerOptions { Topic = task.Topic, Acks = (short)task.Acks, Codec = _codec, TransactionalId = task.TransactionalId };
+        var options = new ProducerOptions
+        {
+            Topic = task.Topic,
+            Acks = (short)task.Acks,
+            TransactionalId = task.TransactionalId,
+        };
         await using var producer = await RecordProducer.OpenAsync(client, options, Recycle, cancellationToken);
         _inTurn = Random.Shared.Next(producer.PartitionCount);
         if (task.Partition >= producer.PartitionCount)

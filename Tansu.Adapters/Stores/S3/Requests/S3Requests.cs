@@ -11,11 +11,6 @@ public readonly record struct S3RequestCounts(long Put, long Get, long Head, lon
     /// <summary>All kinds together.</summary>
     public long Total => Put + Get + Head + List + Delete;
 
-    /// <summary>Returns the requests between two moments.</summary>
-    /// <param name="later">Counts at the later moment.</param>
-    /// <param name="earlier">Counts at the earlier moment.</param>
-    public static S3RequestCounts operator -(S3RequestCounts later, S3RequestCounts earlier) => later.Minus(earlier);
-
     /// <summary>Returns the requests since an earlier moment.</summary>
     /// <param name="earlier">Counts at that moment.</param>
     public S3RequestCounts Minus(S3RequestCounts earlier) => new(
