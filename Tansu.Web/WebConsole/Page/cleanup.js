@@ -19,8 +19,8 @@ const TOPICS = {
     noun: 'topic',
     page: 'records',
     remark: 'Writes, commits and subscribed group members count as use. The last use is unknown if a topic has a '
-        + 'table, its records are deleted, or a client has fetched it. Readers without a group are not seen if they '
-        + 'last ran before a restart, nor are groups that were deleted or whose offsets have expired.',
+        + 'table, its records are deleted, or a client has fetched it in the last minute. Readers without a group are '
+        + 'not seen if they last ran before a restart, nor are groups that were deleted or whose offsets have expired.',
     loss: 'This deletes all their records.',
     undoPage: 'Deleted topics',
     rowOf: topic => topic,
