@@ -89,24 +89,19 @@ internal sealed class HistoryWork(
     }
 
     /// <summary>Plans or makes a topic from its past.</summary>
-    public async Task<RestoredTopicReport> RestoreAsync(RestoreTopic restore) => Describe(
+    public async Task<RestoredTopicReport> RestoreAsync(RestoreTopic restore, bool withGroups = true) => Describe(
         await History.RestoreTopicAsync(
             restore.Topic,
             RequireOrdinary(restore.NewName),
             restore.MomentMs,
             restore.Executes ? submit : null,
             job.Tell,
-            job.Ending.Token));
+            job.Ending.Token,
+            withGroups));
 
     /// <summary>Plans or makes a topic from its past, without the groups' offsets.</summary>
-    public async Task<RestoredTopicReport> RestoreAsync(RestoreRecords restore) => Describe(
-        await History.RestoreRecordsAsync(
-            restore.Topic,
-            RequireOrdinary(restore.NewName),
-            restore.MomentMs,
-            restore.Executes ? submit : null,
-            job.Tell,
-            job.Ending.Token));
+    public Task<RestoredTopicReport> RestoreAsync(RestoreRecords restore) => RestoreAsync(
+        new RestoreTopic(restore.Topic, restore.NewName, restore.MomentMs, restore.Executes), withGroups: false);
 
     /// <summary>Plans or undoes one of a name's deletions.</summary>
     public async Task<RestoredTopicReport> UndeleteAsync(UndeleteById undelete) => Describe(

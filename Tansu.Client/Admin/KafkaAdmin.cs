@@ -14,6 +14,17 @@ internal sealed partial class KafkaAdmin(KafkaClient client)
 
     private int TimeoutMs => (int)client.Options.Timeout.TotalMilliseconds;
 
+    /// <summary>Lists all partitions of the topics of some partitions. An unknown topic has none.</summary>
+    public async Task<IEnumerable<TopicPartition>> SiblingsOfAsync(
+        IEnumerable<TopicPartition> partitions, CancellationToken cancellationToken)
+    {
+        string[] topics = [.. partitions.Select(static one => one.Topic).Distinct()];
+        var metadata = await client.RetryAsync(token => client.MetadataAsync(topics, token), cancellationToken);
+        return from topic in topics
+               from partition in metadata.Topics.GetValueOrDefault(topic)?.Partitions ?? []
+               select new TopicPartition(topic, partition.PartitionIndex);
+    }
+
     /// <summary>Sends requests for several keys, and repeats them for those that got a retriable error.</summary>
     /// <param name="keys">The keys, each once.</param>
     /// <param name="ask">Sends a request for the remaining keys, and returns an outcome for each.</param>

@@ -149,7 +149,7 @@ module Provisioning =
 
     /// Whether a file's limits are set before its topics, which may need higher ones. A cluster's first limits come
     /// last, because an export may have topics that are older than their limits.
-    let setsLimitsFirst (actual: ClusterSpec) = actual.PrefixLimitSpecs.Length > 0
+    let setsLimitsFirst (actual: PrefixLimit[]) = actual.Length > 0
 
     /// Returns the commands that create ACLs.
     let aclCommands (acls: Acl[]) : SecurityCommand[] = [|

@@ -92,15 +92,16 @@ module StateHolders =
             HeldExample = some |> Array.maxBy (fun thing -> thing.Value, thing.Key) |> _.Key
         }
 
-        let isLast = words.Length = MaxDepth || List.contains Generated words
-
         let isLarge (word, some: KeyValuePair<string, int64>[]) =
-            word <> "" && not isLast && bytesOf some >= largeBytes
+            word <> "" && bytesOf some >= largeBytes
 
         let large, small =
-            things
-            |> Array.groupBy (_.Key >> wordAt words.Length)
-            |> Array.partition isLarge
+            if words.Length = MaxDepth || List.contains Generated words then
+                [||], [| "", things |]
+            else
+                things
+                |> Array.groupBy (_.Key >> wordAt words.Length)
+                |> Array.partition isLarge
 
         let rest = Array.collect snd small
 

@@ -40,6 +40,9 @@ type TableSubjects(policy: AclPolicy, security: SecurityState, owner: TableOwner
     let isForAllTopics (acl: Acl) =
         acl.Resource.Pattern = PatternType.Literal && acl.Resource.Name = Acl.Wildcard
 
+    let grants operation (acl: Acl) =
+        acl.Entry.Permission = PermissionType.Allow && Acl.isAbout operation acl.Entry
+
     /// The topic's users, without operators: those may use every schema, and would so open it to every team.
     let users =
         lazy
@@ -48,9 +51,8 @@ type TableSubjects(policy: AclPolicy, security: SecurityState, owner: TableOwner
              let operators =
                  set [
                      for acl in covering do
-                         if isForAllTopics acl && acl.Entry.Permission = PermissionType.Allow then
-                             if Acl.isAbout Operation.Write acl.Entry then
-                                 acl.Entry.Principal
+                         if isForAllTopics acl && grants Operation.Write acl then
+                             acl.Entry.Principal
                  ]
 
              Set.add Acl.Everybody (set (Seq.map _.Entry.Principal covering) - operators)
@@ -75,8 +77,7 @@ type TableSubjects(policy: AclPolicy, security: SecurityState, owner: TableOwner
             (acls.Value
              |> Array.exists (fun acl ->
                  isForAllTopics acl
-                 && acl.Entry.Permission = PermissionType.Allow
-                 && Acl.isAbout Operation.Create acl.Entry
+                 && grants Operation.Create acl
                  && not (policy.SuperUsers.Contains acl.Entry.Principal)
                  && may Operation.Write topic acl.Entry.Principal))
 
@@ -104,8 +105,7 @@ type TableSubjects(policy: AclPolicy, security: SecurityState, owner: TableOwner
             && acls.Value
                |> Array.exists (fun acl ->
                    acl.Entry.Principal = reader
-                   && acl.Entry.Permission = PermissionType.Allow
-                   && Acl.isAbout Operation.Read acl.Entry
+                   && grants Operation.Read acl
                    && Acl.covers name acl.Resource
                    && not (isForAllTopics acl))
 

@@ -150,13 +150,15 @@ public sealed class ClusterHistory
     /// </param>
     /// <param name="onStep">Receives the present step, as words for the operator.</param>
     /// <param name="cancellationToken">Abandons the restore, which then leaves nothing behind.</param>
+    /// <param name="withGroups">Whether groups get their offsets in the new topic.</param>
     public async Task<TopicRestorePlan> RestoreTopicAsync(
         string source,
         string name,
         long? momentMs,
         Func<CatalogCommand, TimeSpan, Task<CatalogReply>>? submit,
         Action<string> onStep,
-        CancellationToken cancellationToken)
+        CancellationToken cancellationToken,
+        bool withGroups = true)
     {
         await RequireLevelAsync();
         var deleted = _catalog.State.History.DeletedTopics.FindLast(one => one.DeletedName == source);
@@ -177,29 +179,11 @@ public sealed class ClusterHistory
                     + $"deletion with --id: {Deletion.Describe([new(deleted!, 0, 0), .. others])}.");
             }
 
+            topic = withGroups ? topic : topic.WithoutGroups();
             var plan = await RestoreAsync(topic, name, submit, onStep, cancellationToken);
             return others.Length == 0
                 ? plan
                 : Warn(plan, $"The name has earlier deletions, which --id selects: {Deletion.Describe(others)}.");
-        });
-    }
-
-    /// <summary>Like <see cref="RestoreTopicAsync"/>, but gives no group an offset in the new topic.</summary>
-    public async Task<TopicRestorePlan> RestoreRecordsAsync(
-        string source,
-        string name,
-        long momentMs,
-        Func<CatalogCommand, TimeSpan, Task<CatalogReply>>? submit,
-        Action<string> onStep,
-        CancellationToken cancellationToken)
-    {
-        await RequireLevelAsync();
-        return await ReadAsync(momentMs, async () =>
-        {
-            onStep("loading the recovery point");
-            var topic = await PastTopic.ReadAsync(
-                _past, _catalog.Replica.Current, _shards, (source, momentMs), cancellationToken);
-            return await RestoreAsync(topic.WithoutGroups(), name, submit, onStep, cancellationToken);
         });
     }
 

@@ -48,7 +48,7 @@ internal sealed class StartupFile(ClusterFile file)
             topic.SpecReplicas > 0 ? topic.SpecReplicas : BrokerSettings.DefaultReplicationFactor,
             topic.SpecConfigs));
         await CreateAsync(broker, changes, topics, validateOnly: true);
-        var limitsFirst = Provisioning.setsLimitsFirst(Provisioning.ofCatalog(broker.Cluster.Catalog));
+        var limitsFirst = Provisioning.setsLimitsFirst(PrefixLimits.ofConfigs(broker.Cluster.Catalog.DefaultConfigs));
         await SetLimitsAsync(changes, limitsFirst ? missing.PrefixLimitSpecs : []);
 
         // ACLs come first, since other brokers serve a topic as soon as it exists.

@@ -103,12 +103,8 @@ internal sealed class GroupLags(KafkaClient client)
     private async Task<Dictionary<TopicPartition, GroupOffset>> WholePartitionsAsync(
         GroupOffset[] known, CancellationToken cancellationToken)
     {
-        string[] topics = [.. known.Select(static one => one.Partition.Topic).Distinct()];
-        var metadata = await client.RetryAsync(token => client.MetadataAsync(topics, token), cancellationToken);
-        var all = (
-            from topic in topics
-            from partition in metadata.Topics.GetValueOrDefault(topic)?.Partitions ?? []
-            select new TopicPartition(topic, partition.PartitionIndex)).Union(known.Select(one => one.Partition));
+        var partitions = Array.ConvertAll(known, static one => one.Partition);
+        var all = (await _admin.SiblingsOfAsync(partitions, cancellationToken)).Union(partitions);
         var starts = await _admin.ListOffsetsAsync(all, KafkaAdmin.Earliest, cancellationToken);
         var ends = await _admin.ListOffsetsAsync(starts.Keys, KafkaAdmin.Latest, cancellationToken);
         return ends.ToDictionary(

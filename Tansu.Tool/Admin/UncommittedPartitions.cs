@@ -73,10 +73,6 @@ internal sealed class UncommittedPartitions(KafkaClient client)
         }
 
         // A classic group shows no assignments during a rebalance, although cooperative members keep theirs.
-        string[] topics = [.. known.Select(static one => one.Topic).Distinct()];
-        var metadata = await client.RetryAsync(again => client.MetadataAsync(topics, again), token);
-        return from topic in topics
-               from partition in metadata.Topics.GetValueOrDefault(topic)?.Partitions ?? []
-               select new TopicPartition(topic, partition.PartitionIndex);
+        return await _admin.SiblingsOfAsync(known, token);
     }
 }

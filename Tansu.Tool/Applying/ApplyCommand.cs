@@ -23,7 +23,7 @@ internal sealed class ApplyCommand(KafkaClient client, CommandOutput output, Can
         var inherited = new List<(string Topic, string Config)>();
         var actual = await ReadAsync(file.Spec, inherited);
         var plan = Provisioning.plan(actual, file.Spec);
-        var limitsFirst = Provisioning.setsLimitsFirst(actual);
+        var limitsFirst = Provisioning.setsLimitsFirst(actual.PrefixLimitSpecs);
         var changes = ChangesOf(plan).ToList();
         var warnings = plan.DriftedTopics.SelectMany(
             WarningsOf, (drift, warning) => $"{file.PlaceOf(drift.Wanted.SpecName)}: {warning}").ToList();

@@ -148,7 +148,7 @@ internal sealed class S3EventLog : IEventLog
 
         if (after == 0 && !_isKnownToBeNew && _hints.Known is { ETag: null })
         {
-            if (await _hints.FirstEntryAsync(cancellationToken).ConfigureAwait(false) > 1)
+            if (await _hints.FirstEntryAsync(startAfter: null, cancellationToken).ConfigureAwait(false) > 1)
             {
                 throw new EntryMissingException(Name, 1);
             }

@@ -4,7 +4,7 @@ namespace Tansu.Adapters.Stores;
 /// Finds the oldest entry that a log still has. A listing from the first key also finds the entries of late writes, but
 /// a versioned bucket has to pass a delete marker for each deleted entry. If that is slow, a binary search replaces it.
 /// </summary>
-internal sealed class S3FirstEntry(S3Client client, S3Keys keys)
+internal sealed class S3FirstEntry(S3Client client, S3Keys keys, S3Hints hints)
 {
     /// <summary>An interrupted deletion leaves gaps among this many entries, since its requests overlap.</summary>
     private const int GapEntries = 32;
@@ -62,14 +62,7 @@ internal sealed class S3FirstEntry(S3Client client, S3Keys keys)
 
     private async Task<long?> ListAsync(string? startAfter, long below, CancellationToken token)
     {
-        await foreach (var found in client.ListAsync(keys.Entries, startAfter, 1, token).ConfigureAwait(false))
-        {
-            if (S3Keys.NumberOf(found.Key) is > 0 and var number)
-            {
-                return number < below ? number : null;
-            }
-        }
-
-        return null;
+        var first = await hints.FirstEntryAsync(startAfter, token).ConfigureAwait(false);
+        return first > 0 && first < below ? first : null;
     }
 }

@@ -197,7 +197,7 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
             }
         }
 
-        var first = await FirstEntryAsync(cancellationToken).ConfigureAwait(false);
+        var first = await FirstEntryAsync(startAfter: null, cancellationToken).ConfigureAwait(false);
 
         // If the known snapshots are gone too, the store has rolled back, and the bound belongs to a lost history.
         var known = _known?.Hint ?? S3Hint.None;
@@ -230,10 +230,10 @@ internal sealed class S3Hints(S3Client client, S3Keys keys, string logName, S3Pr
             : throw S3Errors.Unavailable($"Writing {keys.Hint}", client.Settings, put.Error!);
     }
 
-    /// <summary>Returns the number of the first existing entry; 0 if there is none.</summary>
-    public async Task<long> FirstEntryAsync(CancellationToken cancellationToken)
+    /// <summary>Returns the number of the first existing entry, optionally after a key; 0 if there is none.</summary>
+    public async Task<long> FirstEntryAsync(string? startAfter, CancellationToken token)
     {
-        await foreach (var found in client.ListAsync(keys.Entries, null, 1, cancellationToken).ConfigureAwait(false))
+        await foreach (var found in client.ListAsync(keys.Entries, startAfter, 1, token).ConfigureAwait(false))
         {
             if (S3Keys.NumberOf(found.Key) is > 0 and var number)
             {

@@ -19,7 +19,7 @@ internal sealed class S3Trimmer(
     private static readonly TimeSpan LeastSafeGrace = TimeSpan.FromMinutes(1);
 
     private readonly Lock _lock = new();
-    private readonly S3FirstEntry _first = new(client, keys);
+    private readonly S3FirstEntry _first = new(client, keys, hints);
     private Task _running = Task.CompletedTask;
 
     /// <summary>Trims, and returns whether no entry below the number is left.</summary>
