@@ -1,45 +1,98 @@
-namespace Tansu.CommandLine
+/// Checks the split arguments of a broker or a command. A mistake throws `WrongUsage`. The result is none if the
+/// arguments ask for the help.
+module internal Tansu.CommandLine.Arguments
 
-open Argu
+open System
+open System.Text.RegularExpressions
+open Tansu.CommandLine.Splitter
 
-/// The limits of `tansu verify-store`.
-module internal Verification =
-    /// The default number of races.
-    [<Literal>]
-    let DefaultRounds = 100
+/// Returns the flags of a broker with their last values. Reads only up to `--help` or the first mistake.
+let ofBroker (arguments: string array) =
+    let find word =
+        BrokerFlags.All
+        |> List.tryFind (fun flag -> flag.Name = RustTansu.flagFor word)
+        |> Option.map (fun flag -> describe flag.Name flag.Placeholder flag.Purpose)
 
-    /// The default time for which the clients of `--cluster` run.
-    [<Literal>]
-    let DefaultDuration = "4m"
+    let rec next (values: Map<string, string>) (parts: Part list) =
+        match parts with
+        | [] -> Some values
+        | Known(flag, value) :: rest -> next (values.Add(flag, value)) rest
+        | Other "--help" :: _ -> None
+        | Other word :: _ -> refuse $"unrecognized argument: '{word}'"
+        | Lacking line :: _ -> refuse line
 
-    /// The largest number of races that users may ask for.
-    [<Literal>]
-    let MaxRounds = 1_000_000
+    next Map.empty (split find (fun _ value -> value = "--help" || (find value).IsSome) arguments)
 
-/// The flags of `tansu verify-store`, for Argu.
-[<NoComparison; NoEquality>]
-type internal VerifyArgument =
-    | Storage_Engine of url: string
-    | Data_Store of url: string
-    | Rounds of count: string
-    | Cluster
-    | Duration of time: string
-    | Second_Env of name: string
-    | Json
+/// Finds a flag that a command may accept without listing it (`Habits.asArgument`, `Habits.withoutNeedless`).
+let private unlisted (word: string) =
+    // No released script has a flag as the value of these, so they count as newer than all others.
+    let naming flag =
+        Some { describe flag "name" "" with Since = Version(Int32.MaxValue, 0) }
 
-    interface IArgParserTemplate with
-        member argument.Usage =
-            match argument with
-            | Storage_Engine _ ->
-                $"The store to check, which can also be given as an argument. [environment: {BrokerFlags.StorageEngine.Variable}; default: {BrokerFlags.StorageEngine.DefaultText}]"
-            | Data_Store _ -> $"A data store to check too. [environment: {BrokerFlags.DataStore.Variable}]"
-            | Rounds _ ->
-                $"The number of rounds. In each, several writers race to append the same entry, and exactly one must win. [default: {Verification.DefaultRounds}]"
-            | Cluster ->
-                "Also run three brokers and clients in a temporary location in the store, kill and suspend brokers, \
-                 and check every record."
-            | Duration _ -> $"With --cluster: how long the clients run. [default: {Verification.DefaultDuration}]"
-            | Second_Env _ ->
-                "With --cluster: one broker connects to the store using the environment variables with this prefix, \
-                 for example through another region's endpoint."
-            | Json -> "Print one JSON document instead of text."
+    match word with
+    | "--topic"
+    | "-t" -> naming "--topic"
+    | "--group"
+    | "-g" -> naming "--group"
+    | "--execute"
+    | "--dry-run" -> Some(describe word "" "")
+    | _ -> None
+
+/// Whether a word is a flag of any command, and so shows that a value was forgotten. A newer flag is a value.
+let private isNoValue (flag: ClientFlag) (word: string) =
+    let hasIt (command: ClientCommand) =
+        command.Flags
+        |> List.exists (fun known -> known.Flag = word && known.Since <= flag.Since)
+
+    word.StartsWith '-'
+    && (List.contains word [ "-b"; "-g"; "-t" ] || List.exists hasIt ClientCommands.all)
+
+let private validated (command: ClientCommand) (arguments: string array) (typed: (string * string) list) =
+    let isListed flag =
+        List.exists (fun known -> known.Flag = flag) command.Flags
+
+    let needed = Habits.withoutNeedless command typed
+
+    // In `--execute=false` the value would pass for a name, and the command would act.
+    for argument in arguments do
+        if Regex.IsMatch(argument, "^--(execute|yes|dry-run)=") then
+            refuse $"{(halves argument)[0]} takes no value"
+
+    for flag, value in needed do
+        let isValued (argument: string) =
+            argument.StartsWith(flag + "=", StringComparison.Ordinal)
+            && argument.Length > flag.Length + 1
+
+        if flag <> "" && value = "" && isListed flag && Array.exists isValued arguments then
+            refuse $"{flag} takes no value"
+
+    for flag, value in needed do
+        if not (isListed flag) || (flag = "" && value.StartsWith '-') then
+            refuse $"""unrecognized argument: '{if flag = "" then value else flag}'"""
+
+    consent { Typed = typed; Lookup = (fun _ -> None); DotEnv = Map.empty }
+    |> ignore
+
+    needed
+
+/// Returns the flags of a command with their values, in order. An argument without a flag has an empty name.
+let ofCommand (command: ClientCommand) (arguments: string array) =
+    let arguments = Habits.withStoreFlag command.Flags arguments
+
+    let find word =
+        command.Flags
+        |> List.tryFind (fun flag -> flag.Flag = word && word <> "")
+        |> Option.orElse (unlisted word)
+
+    let typed = [
+        for part in split find isNoValue arguments do
+            match part with
+            | Known(flag, value) -> Habits.asArgument command (flag, value)
+            | Other word -> "", word
+            | Lacking line -> refuse line
+    ]
+
+    if List.contains ("", "--help") typed then
+        None
+    else
+        Some(validated command arguments typed)

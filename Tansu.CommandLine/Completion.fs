@@ -9,7 +9,7 @@ module internal Completion =
         | Words of words: string list
         /// The names of the kind `topic`, `group` or `profile` that begin with `start`. `connection` has the flags of
         /// the line that name the cluster.
-        | Names of kind: string * start: string * connection: ClientReading.TypedFlags
+        | Names of kind: string * start: string * connection: (string * string) list
 
     /// Returns the script for bash and zsh.
     let script () =
@@ -37,7 +37,7 @@ module internal Completion =
         let typed =
             (line + "\000").Split([| ' '; '\t' |], StringSplitOptions.RemoveEmptyEntries)
             |> Array.map (fun word -> Value.unquoted (word.TrimEnd '\000'))
-            |> Array.collect BrokerArguments.split
+            |> Array.collect Splitter.halves
             |> List.ofArray
 
         let start = List.last typed
@@ -60,10 +60,10 @@ module internal Completion =
         let names kind =
             let isOfConnection (flag, _) =
                 List.contains flag [
-                    ClientCommands.BootstrapServer
-                    ClientCommands.CommandConfig
-                    ClientCommands.Profile
-                    "--timeout-ms"
+                    Connection.BootstrapServer
+                    Connection.CommandConfig
+                    Connection.Profile
+                    Connection.Timeout
                 ]
 
             Names(kind, start, List.pairwise before |> List.filter isOfConnection)
@@ -71,7 +71,7 @@ module internal Completion =
         match previous, flags |> List.tryFind (fun flag -> flag.Flag = previous && previous <> "") with
         | ("--topic" | "-t"), _ -> names "topic"
         | ("--group" | "-g" | "--to-group"), _ -> names "group"
-        | (ClientCommands.Profile | "--from-profile" | "--to-profile"), _ -> names "profile"
+        | (Connection.Profile | "--from-profile" | "--to-profile"), _ -> names "profile"
         | _, Some flag when flag.Value.Contains '|' -> words (List.ofArray (flag.Value.Split '|'))
         | _, Some flag when flag.Value <> "" -> Words []
         | _ when start.StartsWith '-' ->
@@ -86,3 +86,22 @@ module internal Completion =
             match kindOfArgument command with
             | Some kind when flags |> List.exists (fun flag -> flag.Flag = "") -> names kind
             | _ -> Words []
+
+    /// Returns the command that prints the names of an offer.
+    let names (kind: string) (start: string) (line: Invocation) =
+        if kind = "profile" then
+            ProfileReading.folder line.Lookup
+            |> Option.map (fun folder -> Profiles(folder).Names)
+            |> Option.defaultValue [||]
+            |> Array.filter _.StartsWith(start, StringComparison.Ordinal)
+            |> String.concat "\n"
+            |> Print
+        else
+            // The shell takes no keys while it waits, so the default is short.
+            let short =
+                if (Connection.timeout.In line).IsGiven then
+                    []
+                else
+                    [ Connection.Timeout, "2s" ]
+
+            useCluster (fun _ -> CompleteNames((kind = "group"), start)) { line with Typed = short @ line.Typed }

@@ -10,10 +10,10 @@ module internal Habits =
         | "--brokers"
         | "-X"
         | "-F"
-        | ClientCommands.BootstrapServer
-        | ClientCommands.CommandConfig
-        | ClientCommands.Profile
-        | "--timeout-ms" -> true
+        | Connection.BootstrapServer
+        | Connection.CommandConfig
+        | Connection.Profile
+        | Connection.Timeout -> true
         | _ -> false
 
     /// Takes the flags of all commands from the front, as in `tansu -b host topic list`. Returns them, and the rest.
@@ -53,7 +53,7 @@ module internal Habits =
 
     /// Leaves out a flag that the command lacks because it does so anyway: it acts without `--execute`, or it only
     /// plans without `--dry-run`.
-    let withoutNeedless (command: ClientCommand) (typed: ClientReading.TypedFlags) =
+    let withoutNeedless (command: ClientCommand) (typed: (string * string) list) =
         let takes name =
             command.Flags |> List.exists (fun flag -> flag.Flag = name)
 

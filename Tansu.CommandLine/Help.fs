@@ -50,20 +50,12 @@ module internal Help =
 
     /// The flags and arguments of any command; none for an unknown one.
     let flagsOf (command: string) : ClientFlag list =
-        let flag name value : ClientFlag = { Flag = name; Value = value; Purpose = "" }
-
         match command, ClientCommands.tryFind command with
         | _, Some command -> command.Flags
-        | "broker", _ -> BrokerFlags.All |> List.map (fun known -> flag known.Name known.Placeholder)
-        | "verify-store", _ -> [
-            flag BrokerFlags.StorageEngine.Name "url"
-            flag BrokerFlags.DataStore.Name "url"
-            flag "--rounds" "count"
-            flag "--cluster" ""
-            flag "--duration" "time"
-            flag "--second-env" "name"
-            flag "--json" ""
+        | "broker", _ -> [
+            for flag in BrokerFlags.All -> Splitter.describe flag.Name flag.Placeholder flag.Purpose
           ]
+        | "verify-store", _ -> VerifyCommand.verification.Declared
         | _ -> []
 
     /// The text of `tansu health --help`.
@@ -142,34 +134,18 @@ module internal Help =
                 yield! List.map explained flags
         ]
 
-    // Returns an argument as the usage line shows it. A test compares the brackets with the parser's behavior.
-    let private usageOf (command: ClientCommand) (argument: ClientFlag) =
+    // Returns an argument as the usage line shows it.
+    let private usageOf (argument: ClientFlag) =
         let dots =
             if argument.Purpose.Contains "may be repeated" then
                 "..."
             else
                 ""
 
-        match command.Name with
-        | "acl delete"
-        | "acl list"
-        | "audit"
-        | "config get"
-        | "config set"
-        | "connections"
-        | "cost"
-        | "group describe"
-        | "lake status"
-        | "mirror"
-        | "quota delete"
-        | "schema list"
-        | "schema show"
-        | "standby drill"
-        | "support-bundle"
-        | "top"
-        | "topic describe"
-        | "topic list" -> $" [<{argument.Value}>{dots}]"
-        | _ -> $" <{argument.Value}>{dots}"
+        if argument.IsOptional then
+            $" [<{argument.Value}>{dots}]"
+        else
+            $" <{argument.Value}>{dots}"
 
     /// The text of `tansu topic create --help` and of other commands for a cluster.
     let ofCommand (command: ClientCommand) =
@@ -182,11 +158,11 @@ module internal Help =
         let alone =
             command.Flags
             |> List.filter (fun flag -> flag.Flag = "")
-            |> List.map (usageOf command)
+            |> List.map usageOf
             |> String.concat ""
 
         let examples =
-            match ClientCommands.examples command.Name with
+            match command.Examples with
             | [] -> ""
             | lines -> "\n\nEXAMPLES:\n    " + String.concat "\n    " lines
 

@@ -6,7 +6,6 @@
     <Assembly Name="Argu">
       <Type Name="Argu.Utils+Existential`1[[System.String, System.Private.CoreLib]]" Dynamic="Required All" />
       <Type Name="Argu.Utils+ShapeArgumentTemplate`1[[Tansu.CommandLine.VerifyArgument, Tansu.CommandLine]]" Dynamic="Required All" />
-      <Type Name="Argu.Utils+ShapeArgumentTemplate`1[[Tansu.CommandLine.ClientArgument, Tansu.CommandLine]]" Dynamic="Required All" />
     </Assembly>
   </Application>
 </Directives>

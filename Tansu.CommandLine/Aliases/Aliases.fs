@@ -25,7 +25,7 @@ let private ofCommand (words: string list) (alias: Alias) =
     let mode = List.last patterns
 
     let hasMode (rest: string list) =
-        rest |> List.exists (fun word -> (BrokerArguments.split word)[0] = mode)
+        rest |> List.exists (fun word -> (Splitter.halves word)[0] = mode)
 
     let replaced (values, rest) =
         alias, List.concat (filled alias.Means values) @ rest
@@ -67,7 +67,7 @@ let private tryAlias (words: string list) (alias: Alias) =
         then
             [ first.Substring(0, 2); first.Substring 2 ]
         else
-            List.ofArray (BrokerArguments.split first)
+            List.ofArray (Splitter.halves first)
 
     // A switch never takes the second half, or `--no-confirm=false` would give consent.
     match ofWords patterns words with
@@ -91,7 +91,7 @@ let private partsOf (scoped: Alias list) (flags: ClientFlag list) (words: string
         match words with
         | [] -> []
         | first :: rest ->
-            let own = find ((BrokerArguments.split first)[0])
+            let own = find ((Splitter.halves first)[0])
 
             let takesValue =
                 match find first with
@@ -187,7 +187,7 @@ let private flagsRewritten (used: string list) (command: ClientCommand) (words: 
     let given =
         List.map _.Words parts @ meant
         |> List.choose List.tryHead
-        |> List.map (fun word -> (BrokerArguments.split word)[0])
+        |> List.map (fun word -> (Splitter.halves word)[0])
 
     [
         for alias in defaults do

@@ -218,6 +218,10 @@ let private refusals = [
     "topic create a --nope", "--nope"
     "topic create a --partitions", "--partitions"
     "topic create a --partitions 0", "'0'"
+    "topic create -t", "argument '-t' must be followed by <name>"
+    "topic describe --topic --csv", "'--topic' must be followed by <name>, but was '--csv'"
+    "topic create a --group g", "unrecognized argument: '--group'"
+    "topic create -- a", "unrecognized argument: '--'"
     "topic create a --partitions 1 --partitions 2", "more than once"
     "topic create a --replication-factor 99999", "'99999'"
     "topic create a --config k", "'k'"
@@ -570,6 +574,28 @@ let private shortForms =
             (parseIn [ "BOOTSTRAP_SERVER", "h:1" ] [ "dump" ]).IsDumpStore
             "only a flag makes dump ask a broker"
 
+let private forgottenValues =
+    testCase "a flag is no value, unless it is newer than the flag before it"
+    <| fun () ->
+        let newer =
+            words
+                "--add-partitions --csv --fields --partitioner --skip-rejected --unused --use --where --without-offsets"
+
+        for flag in declared () |> List.collect flagsOf |> List.distinct do
+            Expect.stringContains (refusal (words $"cat consume t --where {flag}")) $"but was '{flag}'" flag
+
+            match parse (words $"cat consume t --search {flag}") with
+            | UseCluster(_, ConsumeRecords asked) -> Expect.contains newer asked.Search flag
+            | Refuse(line, _) when not (List.contains flag newer) -> Expect.stringContains line "but was" flag
+            | other -> failtest $"{other}"
+
+let private escapes =
+    testCase "a format has only the escapes of its help, and any other backslash stays"
+    <| fun () ->
+        match taskOf [ "cat"; "consume"; "t"; "--format"; @"\n\r\t\01\\n\x41\x80\u0041\q\x4\" ] with
+        | ConsumeRecords asked -> Expect.equal asked.Format ("\n\r\t\0001" + @"\nA\x80\u0041\q\x4\") "format"
+        | other -> failtest $"{other}"
+
 let tests =
     testList "parsing" [
         testList "means" [
@@ -592,6 +618,8 @@ let tests =
         optionalArguments
         screen
         shortForms
+        forgottenValues
+        escapes
         Check.property
             "any words after a command are understood or refused, never a crash"
             (fun (index: FsCheck.NonNegativeInt) (rest: string list) ->
