@@ -17,6 +17,9 @@ public sealed class Peers : IDisposable
     /// <summary>The service that is told of a broker's health: one byte, which is 1 for unwell.</summary>
     internal const string HealthService = "health";
 
+    /// <summary>Fills a jumbo frame, yet fits into TCP's first window and is no bulk transfer to a store.</summary>
+    internal const int FullPacketBytes = 10 * 1024;
+
     /// <summary>The time between two signs of life on a link.</summary>
     private static readonly TimeSpan Tick = TimeSpan.FromMilliseconds(500);
 

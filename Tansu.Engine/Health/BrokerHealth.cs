@@ -33,6 +33,7 @@ public sealed class BrokerHealth
     private readonly IClientConnections? _clients;
     private readonly CommonOptions _options;
     private readonly StoredKeys _probes;
+    private readonly StoredKeys? _dataProbes;
     private readonly StoreWay _reads;
     private readonly StoreComparison _comparison;
     private readonly Isolation _isolation;
@@ -58,17 +59,21 @@ public sealed class BrokerHealth
         _probes = new StoredKeys(store.FirstBlobs, store.FirstBlobs, clock);
         var writes = new StoreWay("writes to the store", _probes, isWrite: true, peers, clock);
         _reads = new StoreWay("reads from the store", _probes, isWrite: false, peers, clock);
-        List<StoreWay> ways = [_reads, writes];
         store.Measures?.Watches = (_reads, writes);
+        LargeTransfers large = new("large transfers with the store", _probes, store.Measures, [_reads, writes], clock);
+        IComparedRequests?[] ways = [_reads, writes, null, large, null];
         if (store.Data is { } data)
         {
-            ways.Add(new StoreWay("requests to the data store", new(data, data, clock), isWrite: false, peers, clock));
-            data.Measures.Watches = (ways[^1], ways[^1]);
+            _dataProbes = new StoredKeys(data, data, clock);
+            var both = new StoreWay("requests to the data store", _dataProbes, isWrite: false, peers, clock);
+            data.Measures.Watches = (both, both);
+            large = new("large transfers with the data store", _dataProbes, data.Measures, [both], clock);
+            (ways[2], ways[4]) = (both, large);
         }
 
         peers.OwnWriteTime = () => writes.Recent;
         _job = new Job("health", _ => Task.FromResult(Report())) { FirstPause = Pause.UntilWoken };
-        _comparison = new StoreComparison([.. ways], peers, clock);
+        _comparison = new StoreComparison(ways, peers, clock);
         _isolation = new Isolation(peers, catalog, nodes, lease, leaseTime, options) { OnChanged = _job.Wake };
     }
 
@@ -107,6 +112,7 @@ public sealed class BrokerHealth
         runner.Start(Stage.Lease, _comparison.Job, _isolation.Job, _job);
         _comparison.Start(runner.Stopping(Stage.Lease));
         runner.Stopping(Stage.Lease).Register(_probes.Stop);
+        runner.Stopping(Stage.Lease).Register(() => _dataProbes?.Stop());
         leases.OnRenewal = _isolation.OnRenewal;
         _peers.Changed += (peer, change) =>
         {

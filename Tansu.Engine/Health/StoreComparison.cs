@@ -9,10 +9,12 @@ namespace Tansu.Engine.Health;
 /// Finds out whether the store serves this broker worse than others, once its requests are late or fail. The broker and
 /// a linked one, the witness, then probe the store at the same time.
 /// </summary>
-/// <param name="ways">The kinds of requests. A call names one by its place, so all brokers need the same order.</param>
+/// <param name="ways">
+/// The kinds of requests; null for a missing store. A call names one by its place, so all versions need the same order.
+/// </param>
 /// <param name="peers">The links, which tell the result to the other brokers.</param>
 /// <param name="clock">The clock.</param>
-internal sealed class StoreComparison(StoreWay[] ways, Peers peers, TimeProvider clock)
+internal sealed class StoreComparison(IComparedRequests?[] ways, Peers peers, TimeProvider clock)
 {
     private const string Service = "probe";
 
@@ -30,14 +32,16 @@ internal sealed class StoreComparison(StoreWay[] ways, Peers peers, TimeProvider
     private int _witness;
 
     /// <summary>The requests by which the broker was last judged.</summary>
-    public string Doubted => ways[_doubted].Name;
+    public string Doubted => Way.Name;
 
     public Job Job => field ??= new("probing", RunAsync) { FirstPause = Pause.UntilWoken };
+
+    private IComparedRequests Way => ways[_doubted]!;
 
     /// <summary>Begins to follow the requests, and to be a witness for other brokers.</summary>
     public void Start(CancellationToken stopping)
     {
-        Array.ForEach(ways, way => way.OnNews = Job.Wake);
+        Array.ForEach([.. ways.OfType<StoreWay>()], way => way.OnNews = Job.Wake);
         peers.Serve(Service, async (_, request) =>
             ways.ElementAtOrDefault(request.Span[0]) is { } way && await way.ProbeAsync(stopping) ? request : default);
     }
@@ -46,7 +50,7 @@ internal sealed class StoreComparison(StoreWay[] ways, Peers peers, TimeProvider
     {
         if (_fitness is { IsUnwell: false, Streak: 0 })
         {
-            var left = Array.ConvertAll(ways, static way => way.UntilDoubt());
+            var left = Array.ConvertAll(ways, static way => way?.UntilDoubt());
             if (left.Min() is var least && least != TimeSpan.Zero)
             {
                 // Rest in any case, or a busy broker would wake this job with nearly every request.
@@ -68,7 +72,7 @@ internal sealed class StoreComparison(StoreWay[] ways, Peers peers, TimeProvider
         _witness += outcome == ProbeOutcome.Worse ? 0 : 1;
         if (outcome == ProbeOutcome.AsGood)
         {
-            ways[_doubted].Accept();
+            Way.Accept();
         }
 
         var isUrgent = !_fitness.IsUnwell && outcome != ProbeOutcome.BothFailed;
@@ -85,10 +89,11 @@ internal sealed class StoreComparison(StoreWay[] ways, Peers peers, TimeProvider
 
         // The witness' time is taken here, so it includes the link and every pause of this process.
         var begun = clock.GetTimestamp();
-        var own = ways[_doubted].ProbeAsync(stopping);
+        var own = Way.ProbeAsync(stopping);
         var isServed = witnesses.Length > 0 && await AskAsync(witnesses[_witness % witnesses.Length]);
         var took = clock.GetElapsedTime(begun);
-        await own.WaitAsync(isServed ? FitnessModule.limit(took) - took : Rest, clock, stopping).Settled();
+        var left = (isServed ? FitnessModule.limit(took) - took : Rest) + Way.Slack;
+        await own.WaitAsync(left, clock, stopping).Settled();
         return own.IsCompleted && await own ? ProbeOutcome.AsGood
             : isServed ? ProbeOutcome.Worse
             : ProbeOutcome.BothFailed;

@@ -14,7 +14,7 @@ namespace Tansu.Engine.Health;
 /// <param name="peers">The links. A broker without any has no witness, and watches nothing.</param>
 /// <param name="clock">The clock.</param>
 internal sealed class StoreWay(string name, StoredKeys keys, bool isWrite, Peers peers, TimeProvider clock)
-    : IRequestWatch
+    : IRequestWatch, IComparedRequests
 {
     /// <summary>The time that a request's bytes take at this rate is not held against the store.</summary>
     private const double BytesPerSecond = 4 * 1024 * 1024;
@@ -92,7 +92,6 @@ internal sealed class StoreWay(string name, StoredKeys keys, bool isWrite, Peers
         (isNews ? OnNews : null)?.Invoke();
     }
 
-    /// <summary>The time until the requests are in doubt, or zero if they are; null if none waits.</summary>
     public TimeSpan? UntilDoubt()
     {
         lock (_lock)
@@ -117,6 +116,5 @@ internal sealed class StoreWay(string name, StoredKeys keys, bool isWrite, Peers
         }
     }
 
-    /// <inheritdoc cref="StoredKeys.ProbeAsync"/>
     public Task<bool> ProbeAsync(CancellationToken stopping) => keys.ProbeAsync(isWrite, stopping);
 }

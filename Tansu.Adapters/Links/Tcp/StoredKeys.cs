@@ -25,26 +25,13 @@ public sealed class StoredKeys(IBlobStore first, IBlobStore all, TimeProvider cl
     internal ValueTask ReadAsync(Guid id, byte[] key, CancellationToken cancellationToken) =>
         all.ReadAsync(NameOf(id), 0, key, cancellationToken);
 
-    /// <summary>Sends one request. False if the store has not answered it.</summary>
-    internal async Task<bool> ProbeAsync(bool isWrite, CancellationToken stopping)
-    {
-        var key = RandomGuid.Next();
-        try
-        {
-            await (isWrite ? PutAsync(key, [0], stopping) : ReadAsync(key, [], stopping));
-            _ = DeleteAsync(key);
-            return true;
-        }
-        catch (Exception failure) when (failure is StoreException or OperationCanceledException or ObjectDisposedException)
-        {
-            if (isWrite)
-            {
-                Sweep();
-            }
+    /// <summary>Sends one small request. False if the store has not answered it.</summary>
+    internal Task<bool> ProbeAsync(bool isWrite, CancellationToken stopping) =>
+        ProbeAsync(isWrite ? [0] : null, isWrite ? null : [], stopping);
 
-            return failure is BlobMissingException or StoreUnavailableException { IsFull: true };
-        }
-    }
+    /// <summary>Writes an object and reads it back, so that full packets travel in both directions.</summary>
+    internal Task<bool> ProbeLargeAsync(CancellationToken stopping) =>
+        ProbeAsync(new byte[Peers.FullPacketBytes], new byte[Peers.FullPacketBytes], stopping);
 
     /// <summary>Deletes a key. Both sides of a link do so, since either may die. Never fails.</summary>
     internal async Task DeleteAsync(Guid id)
@@ -70,6 +57,28 @@ public sealed class StoredKeys(IBlobStore first, IBlobStore all, TimeProvider cl
     internal void Stop() => _isStopped = true;
 
     private static string NameOf(Guid id) => $"{Folder}{id:N}";
+
+    private async Task<bool> ProbeAsync(byte[]? written, byte[]? read, CancellationToken stopping)
+    {
+        var key = RandomGuid.Next();
+        try
+        {
+            await (written is null ? default : PutAsync(key, written, stopping));
+            await (read is null ? default : ReadAsync(key, read, stopping));
+            _ = DeleteAsync(key);
+            return true;
+        }
+        catch (Exception failure)
+            when (failure is StoreException or OperationCanceledException or ObjectDisposedException)
+        {
+            if (written is not null)
+            {
+                Sweep();
+            }
+
+            return failure is BlobMissingException or StoreUnavailableException { IsFull: true };
+        }
+    }
 
     private async Task SweepAsync()
     {

@@ -17,8 +17,10 @@ internal sealed class RequestOutcomes
 
     /// <summary>By log, the samples that its unfinished append has waited for, over all attempts.</summary>
     private readonly Dictionary<string, (int Samples, bool IsInFlight)> _appends = [];
+
+    /// <summary>The timestamps at which the unfinished requests were sent, the oldest first.</summary>
+    private readonly List<long> _inFlight = [];
     private OutcomeSample _sample;
-    private int _inFlight;
     private long _newestSuccessSentAt = long.MinValue;
 
     /// <summary>The most recent failure; null if there has been none.</summary>
@@ -29,6 +31,18 @@ internal sealed class RequestOutcomes
 
     /// <summary>Whether requests keep failing, so that a single success is no recovery.</summary>
     public bool HasIncident { get; set; }
+
+    /// <summary>The timestamp of the oldest unfinished request; null if there is none.</summary>
+    public long? OldestSentAt
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _inFlight.Count > 0 ? _inFlight[0] : null;
+            }
+        }
+    }
 
     public void OnAppending(string log)
     {
@@ -49,11 +63,11 @@ internal sealed class RequestOutcomes
         }
     }
 
-    public void OnSent()
+    public void OnSent(long sentAt)
     {
         lock (_lock)
         {
-            _inFlight++;
+            _inFlight.Add(sentAt);
             _sample = _sample with { IsWaiting = true };
         }
     }
@@ -62,7 +76,7 @@ internal sealed class RequestOutcomes
     {
         lock (_lock)
         {
-            _inFlight--;
+            _inFlight.Remove(sentAt);
             _newestSuccessSentAt = Math.Max(_newestSuccessSentAt, sentAt);
             _sample = new(_sample.Succeeded + 1, _sample.Failed, IsFailing: false, IsWaiting: false);
         }
@@ -73,7 +87,8 @@ internal sealed class RequestOutcomes
     {
         lock (_lock)
         {
-            _sample = _sample with { IsWaiting = --_inFlight > 0 && _sample.IsWaiting };
+            _inFlight.Remove(sentAt);
+            _sample = _sample with { IsWaiting = _inFlight.Count > 0 && _sample.IsWaiting };
 
             // Requests that hung during an outage still time out after the store has recovered.
             if (failure is not null && (failure.Cause != FailureCause.Timeout || sentAt >= _newestSuccessSentAt))

@@ -30,6 +30,9 @@ public sealed class StoreMeasures(TimeProvider clock)
     /// <summary>The outcomes of appends and uploads.</summary>
     internal RequestOutcomes Writes { get; } = new();
 
+    /// <summary>The timestamp of the oldest unfinished read or write; null if there is none.</summary>
+    internal long? OldestSentAt => new[] { Reads.OldestSentAt, Writes.OldestSentAt }.Min();
+
     private bool HasRecovered => !(Reads.IsFailing || Writes.IsFailing || Reads.HasIncident || Writes.HasIncident);
 
     /// <summary>Follow the reads and the writes of entries and objects.</summary>
@@ -119,8 +122,9 @@ public sealed class StoreMeasures(TimeProvider clock)
     /// <summary>Counts a failure to open the store as a failed read.</summary>
     internal void CountFailedOpen(Exception failure)
     {
-        Reads.OnSent();
-        Count(StoreRequestKind.ReadObject, StoreFailure.Of(failure), clock.GetTimestamp());
+        var now = clock.GetTimestamp();
+        Reads.OnSent(now);
+        Count(StoreRequestKind.ReadObject, StoreFailure.Of(failure), now);
     }
 
     /// <summary>Failed deletions affect no client, and show as failed jobs.</summary>
@@ -157,8 +161,9 @@ public sealed class StoreMeasures(TimeProvider clock)
     private long OnSent(StoreRequestKind kind)
     {
         WatchOf(kind)?.OnSent();
-        OutcomesOf(kind)?.OnSent();
-        return clock.GetTimestamp();
+        var now = clock.GetTimestamp();
+        OutcomesOf(kind)?.OnSent(now);
+        return now;
     }
 
     private void OnSucceeded(StoreRequestKind kind, long bytes, long begun)
