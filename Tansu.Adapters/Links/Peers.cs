@@ -214,10 +214,11 @@ public sealed class Peers : IDisposable
     private async Task ServeAsync(ILink link, Pending<bool>? greeted)
     {
         var (peer, ended) = (new Peer(link), new TaskCompletionSource());
-        var (isLeaving, problem) = (false, "it closed the connection");
+        var (isLeaving, problem) = (false, "it closed the connection, or large packets are lost (check the MTU)");
         try
         {
-            peer.Send(MessageKind.Hello, body: Greetings.Hello(_dialects, Self));
+            // Without padding, a link that loses large packets would open, stall its commands and close, forever.
+            peer.Send(MessageKind.Hello, body: [.. Greetings.Hello(_dialects, Self), .. new byte[FullPacketBytes]]);
             if (!TryOpen(peer, ended) || await peer.ReceiveAsync() is not { Kind: MessageKind.Hello } hello)
             {
                 return;
@@ -229,10 +230,16 @@ public sealed class Peers : IDisposable
                 return;
             }
 
-            Welcome(peer, card);
-            greeted?.Succeed(true);
+            // Each side confirms the greeting. An older broker does so with its list of peers.
+            peer.Send(MessageKind.Others);
             while (await peer.ReceiveAsync() is { } message && !(isLeaving = message.Kind == MessageKind.Goodbye))
             {
+                if (peer.Card.Id == Guid.Empty && message.Kind != MessageKind.Ping)
+                {
+                    Welcome(peer, card);
+                    greeted?.Succeed(true);
+                }
+
                 Take(peer, message);
             }
         }
