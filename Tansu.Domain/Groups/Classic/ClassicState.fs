@@ -246,12 +246,14 @@ module internal ClassicState =
 
     /// The topics that members read; none if their metadata does not tell.
     let subscribedTopics (group: Group) =
+        // A former consumer group has no protocol until its first rebalance ends.
+        let isChosen (protocol: GroupProtocol) =
+            group.Classic.ProtocolName = protocol.Name
+            || (isNull group.Classic.ProtocolName
+                && group.Classic.Phase = PreparingRebalance false)
+
         let union (topics: Set<string> voption) (groupMember: GroupMember) =
-            match
-                topics,
-                groupMember.Protocols
-                |> Array.tryFind (fun protocol -> group.Classic.ProtocolName = protocol.Name)
-            with
+            match topics, Array.tryFind isChosen groupMember.Protocols with
             | ValueSome topics, Some protocol ->
                 match ConsumerProtocol.subscribedTopics protocol.Metadata with
                 | ValueSome more -> ValueSome(Array.fold (fun topics topic -> Set.add topic topics) topics more)

@@ -49,6 +49,15 @@ let private scenes = [
         let again = world |> beats (entering "b") |> told 3 (Some [ 2; 3 ])
         Expect.equal (kindOf world, kindOf again) ("classic", "consumer") "a second upgrade knows its partitions"
 
+    testCase "the offsets of unread topics can be deleted during the rebalance after a downgrade"
+    <| fun () ->
+        classic
+        |> beats (entering "a")
+        |> beats (resting "a" -1)
+        |> inState "PreparingRebalance"
+        |> ask (DeleteOffsets [| struct (key 1 0, "t"); struct (key 2 0, "u") |])
+        |> expectOnly (OffsetsDeletion [| OffsetInUse; OffsetGone |])
+
     testCase "an empty group takes the kind of its first member, and keeps its offsets"
     <| fun () ->
         let world =
