@@ -21,6 +21,9 @@ internal sealed class SubscriptionAccess(BrokerAccess common) : TopicAccess(comm
     /// <summary>Finds a topic of a group, for whose name the member that subscribed to it needed an ACL.</summary>
     public Topic? FindOfGroup(string name) => TopicDirectory.Find(name);
 
+    /// <summary>The shards that hold a topic's partitions.</summary>
+    public IEnumerable<ClusterShard> ShardsOf(Topic topic) => Cluster.ShardsOf(topic);
+
     /// <inheritdoc cref="FindOfGroup"/>
     public SubscribedTopic FindSubscribed(string name) => FindOfGroup(name) is { } topic
         ? _subscribed.GetValue(topic, static found => new SubscribedTopic(found.Name, found.Id, found.PartitionCount))

@@ -62,15 +62,25 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
             return refused;
         }
 
-        await CatchUpChangelogsAsync(request, known);
+        // A failed read is ignored, since an older end only lets a task move sooner.
+        if (NeedsEnds(request, known, shard.Replica.NowMs))
+        {
+            await topicAccess.CatchUpAsync(MaxEndAge, ChangelogShardsOf(known));
+        }
+
         try
         {
             var knownEntry = ConsumerState.memberOf(request.MemberId, known).ProgressEntry;
             var reply = await shard.Groups.HeartbeatAsync(
                 request.GroupId,
                 request.MemberId,
-                group => StreamsRules.judge(
-                    groupAccess.Settings.Groups, shard.Replica.NowMs, ToHeartbeat(context, request, topology, group, knownEntry), group),
+                group =>
+                {
+                    var nowMs = shard.Replica.NowMs;
+                    var beat = ToHeartbeat(context, request, topology, group, knownEntry);
+                    beat = NeedsEnds(request, group, nowMs) ? StreamsRules.withEnds(EndsOf, beat, group) : beat;
+                    return StreamsRules.judge(groupAccess.Settings.Groups, nowMs, beat, group);
+                },
                 groupAccess.Settings.CoordinatorTimeout,
                 context.EndConnection);
             return reply is GroupReply.StreamsAnswered answered
@@ -134,37 +144,25 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
             : null;
     }
 
-    /// <summary>
-    /// Reads the changelogs' ends that a member with warm-up tasks does not know. A failed read is ignored, since an
-    /// older end only lets a task move sooner.
-    /// </summary>
-    private async ValueTask CatchUpChangelogsAsync(StreamsGroupHeartbeatRequest request, Group group)
-    {
-        var known = StreamsState.memberOf(request.MemberId, group);
-        if (known.TargetWarmup.IsEmpty)
-        {
-            return;
-        }
+    private bool NeedsEnds(StreamsGroupHeartbeatRequest request, Group group, long nowMs) => StreamsRules.needsEnds(
+        nowMs,
+        topicAccess.SettingOf(request.GroupId, "streams.assignment.interval.ms"),
+        request.MemberId,
+        request.MemberEpoch,
+        group);
 
-        var ends = request.TaskEndOffsets?.Select(static end => end.Offset) ?? known.EndOffsets.Values;
-        if (ends.Contains(long.MaxValue))
-        {
-            await topicAccess.CatchUpAsync(
-                MaxEndAge,
-                from task in known.TargetWarmup
-                from topic in ChangelogsOf(@group, task)
-                select topicAccess.ShardOf(topic, task.Number));
-        }
-    }
+    private IEnumerable<ClusterShard> ChangelogShardsOf(Group group) =>
+        from part in StreamsState.ofGroup(@group).Topology.Subtopologies
+        from topic in part.Changelogs.Select(changelog => topicAccess.FindOfGroup(changelog.Name)).OfType<Topic>()
+        from shard in topicAccess.ShardsOf(topic)
+        select shard;
 
-    private IEnumerable<Topic> ChangelogsOf(Group group, StreamsTask task) =>
-        StreamsState.changelogsOf(StreamsState.ofGroup(group), task)
-            .Select(topicAccess.FindOfGroup).OfType<Topic>().Where(topic => topic.Has(task.Number));
-
-    /// <summary>The sum of offsets that a task reaches by restoring. Without records, it stays at offset 0.</summary>
-    private long EndOf(Group group, StreamsTask task) => ChangelogsOf(group, task)
-        .Select(topic => topicAccess.ShardOf(topic, task.Number).Partition(new TopicPartition(topic.Id, task.Number)))
-        .Sum(static partition => partition.HighWatermark > partition.LogStartOffset ? partition.HighWatermark : 0);
+    /// <summary>The offsets that tasks reach by restoring a changelog. Without records, a task stays at 0.</summary>
+    private long[] EndsOf(string changelog) => topicAccess.FindOfGroup(changelog) is { } topic
+        ? [.. Enumerable.Range(0, topic.PartitionCount)
+            .Select(index => topicAccess.ShardOf(topic, index).Partition(new TopicPartition(topic.Id, index)))
+            .Select(static one => one.HighWatermark > one.LogStartOffset ? one.HighWatermark : 0)]
+        : [];
 
     private long AcceptableLagOf(string groupId) =>
         long.Parse(topicAccess.TextOf(groupId, "streams.acceptable.recovery.lag"), CultureInfo.InvariantCulture);
@@ -189,7 +187,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
             knownEntry,
             SettingOf("session.timeout.ms"),
             SettingOf("assignment.interval.ms"));
-        var beat = new StreamsHeartbeat(
+        return new StreamsHeartbeat(
             common,
             topology is null ? null : FSharpOption<StreamsTopology>.Some(topology),
             StreamsRequests.ToProfile(request, context.Version, group),
@@ -201,8 +199,8 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
                 SettingOf("num.standby.replicas"),
                 SettingOf("num.warmup.replicas"),
                 AcceptableLagOf(request.GroupId),
-                SettingOf("initial.rebalance.delay.ms")));
-        return StreamsRules.withEnds(task => EndOf(group, task), beat, group);
+                SettingOf("initial.rebalance.delay.ms")),
+            new([]));
 
         int SettingOf(string name) => topicAccess.SettingOf(request.GroupId, $"streams.{name}");
     }

@@ -253,6 +253,13 @@ let private streams (real: RealBroker) (broker: IBroker) (topic: string) =
                 real
                 $"config set --group {group} streams.num.standby.replicas=1 streams.assignment.interval.ms=0 streams.initial.rebalance.delay.ms=0"
 
+        // Tasks with empty changelogs would move without a warm-up.
+        do! admin real $"config set --group {group} streams.acceptable.recovery.lag=0"
+        do! admin real $"topic create {group}-changelog --partitions 4 --config retention.ms=-1"
+
+        for number in 0..3 do
+            do! produce broker null (place $"{group}-changelog" number) (plain "state") :> Task
+
         let told =
             Collections.Generic.SortedDictionary<string, StreamsGroupHeartbeatResponse>()
 

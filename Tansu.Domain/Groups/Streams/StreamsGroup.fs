@@ -141,6 +141,9 @@ type StreamsHeartbeat = {
     AsksShutdown: bool
     /// The group's settings.
     Settings: StreamsSettings
+    /// The numbers of the tasks whose whole changelogs are within the acceptable lag, by subtopology. Empty if the
+    /// broker expects no assignment.
+    SmallTasks: Map<string, int[]>
 }
 
 /// The commands of a streams group. `ConsumerCommand.Fence` applies to it too.

@@ -140,25 +140,55 @@ module StreamsRules =
                 EndOffsets = merged false beat.EndOffsets one.EndOffsets
         }
 
-    /// Adds the ends that the broker knows for warm-up tasks whose member does not. A client learns the end of a
-    /// changelog from its records, and so never that of an empty one. An end is added only when the task has reached
-    /// it, because the client would not replace a stale one.
-    let withEnds (endOf: System.Func<StreamsTask, int64>) (beat: StreamsHeartbeat) (group: Group) : StreamsHeartbeat =
+    /// Whether a heartbeat can end a warm-up or move a running task, and so needs the ends of the changelogs.
+    let needsEnds (nowMs: int64) (intervalMs: int) (memberId: string) (epoch: int) (group: Group) =
+        let joined =
+            if epoch = 0 then
+                { group with Generation = group.Generation + 1 }
+            else
+                group
+
+        not (StreamsState.memberOf memberId group).TargetWarmup.IsEmpty
+        || (Reconciliation.isAssignmentDue nowMs intervalMs joined
+            && (StreamsState.ofGroup group).Active.Members
+               |> Map.exists (fun _ one -> one.Target.Length > 0))
+
+    /// Adds the facts from the changelogs; `endsOf` returns the ends of a topic's partitions. These are the small
+    /// tasks, and the ends for warm-up tasks whose member knows none. A client learns the end of a changelog from its
+    /// records, and so never that of an empty one. An end is added only when the task has reached it, because the
+    /// client would not replace a stale one.
+    let withEnds (endsOf: System.Func<string, int64[]>) (beat: StreamsHeartbeat) (group: Group) : StreamsHeartbeat =
         let one = withOffsets beat (StreamsState.memberOf beat.Common.MemberId group)
 
-        let add (ends: Map<StreamsTask, int64>) (warming: StreamsTask) =
-            let known = ends.Add(warming, endOf.Invoke warming)
+        let sumOf (part: Subtopology) =
+            let all = part.Changelogs |> Array.map (fun topic -> endsOf.Invoke topic.Name)
+            let count = all |> Array.map _.Length |> Array.min
+            Array.init count (fun number -> all |> Array.sumBy (fun ends -> ends[number]))
 
-            if TaskTargets.isWarm beat.Settings.AcceptableLag { one with EndOffsets = known } warming then
-                known
-            else
-                ends
+        let sums =
+            Map [
+                for part in (StreamsState.ofGroup group).Topology.Subtopologies do
+                    if part.Changelogs.Length > 0 then
+                        part.Id, sumOf part
+            ]
+
+        let small _ (ends: int64[]) =
+            Array.init ends.Length id
+            |> Array.filter (fun number -> ends[number] <= beat.Settings.AcceptableLag)
+
+        let add (ends: Map<StreamsTask, int64>) (warming: StreamsTask) =
+            sums.TryFind warming.Subtopology
+            |> Option.bind (Array.tryItem warming.Number)
+            |> Option.map (fun last -> ends.Add(warming, last))
+            |> Option.filter (fun known ->
+                TaskTargets.isWarm beat.Settings.AcceptableLag { one with EndOffsets = known } warming)
+            |> Option.defaultValue ends
 
         let endless =
             one.TargetWarmup
             |> Set.filter (fun warming -> one.EndOffsets.TryFind warming = Some System.Int64.MaxValue)
 
-        { beat with EndOffsets = Set.fold add beat.EndOffsets endless }
+        { beat with EndOffsets = Set.fold add beat.EndOffsets endless; SmallTasks = Map.map small sums }
 
     /// Stores the changes of the member, the topics and the settings, and raises the group epoch once for them.
     let private update (context: GroupContext) (beat: StreamsHeartbeat) (change: GroupChange) =
@@ -236,7 +266,7 @@ module StreamsRules =
 
         let advanced =
             if isAssignmentDue nowMs beat change.Group then
-                TaskHandover.assign beat.Settings layout change
+                TaskHandover.assign beat layout change
             else
                 change
             |> TaskHandover.advance beat

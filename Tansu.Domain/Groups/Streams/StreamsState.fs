@@ -132,13 +132,6 @@ module StreamsState =
                         | partitions -> struct (name, partitions)
         |]
 
-    /// The changelog topics of a task, whose number is that of its partition in each.
-    let changelogsOf (streams: StreamsGroup) (one: StreamsTask) : string[] =
-        streams.Topology.Subtopologies
-        |> Array.tryFind (fun part -> part.Id = one.Subtopology)
-        |> Option.map (fun part -> part.Changelogs |> Array.map _.Name)
-        |> Option.defaultValue [||]
-
     /// A number that changes with the tasks of members that have an endpoint; 0 if no member has one. Clients only
     /// send it back, so a hash serves, and every broker finds the same one.
     let endpointEpoch (group: Group) : int =

@@ -23,9 +23,9 @@ module internal TaskHandover =
     }
 
     /// Runs the assignor.
-    let assign (settings: StreamsSettings) (layout: StreamsLayout) (change: GroupChange) =
+    let assign (beat: StreamsHeartbeat) (layout: StreamsLayout) (change: GroupChange) =
         let active, members =
-            TaskTargets.assign settings layout (StreamsState.ofGroup change.Group)
+            TaskTargets.assign beat.Settings beat.SmallTasks layout (StreamsState.ofGroup change.Group)
 
         change
         |> Reconciliation.add (ConsumerEvent.TargetsAssigned(change.Group.Generation, active, [||]))

@@ -77,12 +77,12 @@ module internal TaskTargets =
                 | [] -> defaultArg (List.tryFind (hasCopy one) (ready.Value[one] @ lagging.Value[one])) -1
                 | _ -> -1
 
-    /// Leaves a stateful task with its keeper. The new owner gets a warm-up task, as far as the group may have any
-    /// more. Returns the targets with the warm-up tasks, and for each task the member that waits for it, or -1.
+    /// Leaves a task with large state with its keeper. The new owner gets a warm-up task, as far as the group may have
+    /// any more. Returns the targets with the warm-up tasks, and for each task the member that waits for it, or -1.
     let private holdBack
         (limit: int)
         (tasks: StreamsTask[])
-        (isStateful: bool[])
+        (isLarge: bool[])
         (members: Before[])
         (ideal: StreamsTasks[])
         =
@@ -97,7 +97,7 @@ module internal TaskTargets =
 
         for place in 0 .. members.Length - 1 do
             for one in ideal[place].Active do
-                if limit > 0 && isStateful[one] && members[place].Member.Profile.ReportsOffsets then
+                if limit > 0 && isLarge[one] && members[place].Member.Profile.ReportsOffsets then
                     keepers[one] <- keeperOf place one
 
                 if keepers[one] < 0 then
@@ -139,7 +139,7 @@ module internal TaskTargets =
 
     /// Runs the assignor. Returns the active targets and the members that have changed. A topology that is not ready
     /// has no tasks.
-    let assign (settings: StreamsSettings) (layout: StreamsLayout) (streams: StreamsGroup) =
+    let assign (settings: StreamsSettings) (small: Map<string, int[]>) (layout: StreamsLayout) (streams: StreamsGroup) =
         let tasks: StreamsTask[] = [|
             for KeyValue(id, count) in layout.TaskCounts do
                 for number in 0 .. count - 1 -> { Subtopology = id; Number = number }
@@ -173,6 +173,14 @@ module internal TaskTargets =
                 (fun (one: StreamsTask) -> byId.GetValueOrDefault(one.Subtopology, noTasks))
                 (fun one -> one.Number)
                 some
+
+        let isLarge = Array.copy isStateful
+
+        for KeyValue(part, numbers) in small do
+            let span = byId.GetValueOrDefault(part, noTasks)
+
+            for one in among (fun _ -> span) id numbers do
+                isLarge[one] <- false
 
         let members = Map.toArray streams.Members
 
@@ -212,7 +220,7 @@ module internal TaskTargets =
 
         let targets, takers =
             TaskAssignor.sticky tasks isStateful settings.StandbyCount (Array.map _.Aimed before)
-            |> holdBack settings.WarmupCount tasks isStateful before
+            |> holdBack settings.WarmupCount tasks isLarge before
 
         let setOf (known: Set<StreamsTask>) (had: int[]) (has: int[]) =
             if known.Count = had.Length && System.Linq.Enumerable.SequenceEqual(had, has) then

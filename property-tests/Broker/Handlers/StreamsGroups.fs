@@ -257,6 +257,21 @@ let private dialogues = [
     ]
 ]
 
+/// Deletes the records of the second task's changelog.
+let private emptyChangelog (desk: Desk) =
+    task {
+        let all =
+            DeleteRecordsRequest.DeleteRecordsPartition(PartitionIndex = 1, Offset = -1L)
+
+        let topic =
+            DeleteRecordsRequest.DeleteRecordsTopic(Name = "log", Partitions = [| all |])
+
+        let! _ =
+            desk.Ask<_, DeleteRecordsResponse>(DeleteRecordsRequest(TimeoutMs = 20_000, Topics = [| topic |]), 2)
+
+        ()
+    }
+
 let private alone = [
     preparedTest "the broker creates internal topics, and tells the partitions of each endpoint" (fun desk ->
         task {
@@ -399,9 +414,9 @@ let private alone = [
             Expect.isEmpty described.Members "removed"
         })
 
-    for records, isDeleted, isWarm in [ 0, false, true; 5, false, false; 5, true, true ] do
+    for records, isDeleted, isSmall in [ 0, false, true; 4, false, true; 5, false, false; 5, true, true ] do
         preparedTest
-            $"a warm-up without a known end needs an empty changelog: {records} records, deleted {isDeleted}"
+            $"only a task with a small changelog moves without a warm-up: {records} records, deleted {isDeleted}"
             (fun desk ->
                 task {
                     let! _ = configure [ "acceptable.recovery.lag", "4" ] desk
@@ -412,44 +427,52 @@ let private alone = [
                         ()
 
                     if isDeleted then
-                        let all =
-                            DeleteRecordsRequest.DeleteRecordsPartition(PartitionIndex = 1, Offset = -1L)
-
-                        let topic =
-                            DeleteRecordsRequest.DeleteRecordsTopic(Name = "log", Partitions = [| all |])
-
-                        let! _ =
-                            desk.Ask<_, DeleteRecordsResponse>(
-                                DeleteRecordsRequest(TimeoutMs = 20_000, Topics = [| topic |]),
-                                2
-                            )
-
-                        ()
+                        do! emptyChangelog desk
 
                     let! _ = send (entering "m" [ logging (info "log" 0) ]) desk
-                    let! joined = send (entering "n" [ logging (info "log" 0) ]) desk
-                    Expect.equal joined.WarmupTasks[0].Partitions [| 1 |] "warming up"
-
-                    let unknown =
-                        StreamsGroupHeartbeatRequest.TaskOffset(
-                            SubtopologyId = "0",
-                            Partition = 1,
-                            Offset = Int64.MaxValue
-                        )
-
-                    let! _ =
-                        send
-                            (rest "n" joined.MemberEpoch
-                             |> but (fun one -> one.TaskEndOffsets <- [| unknown |]))
-                            desk
-
+                    let! _ = send (entering "n" [ logging (info "log" 0) ]) desk
                     let! described = describeAt desk
+                    let target = described.Members[1].TargetAssignment
 
                     Expect.equal
-                        described.Members[1].TargetAssignment.ActiveTasks.Length
-                        (if isWarm then 1 else 0)
-                        "moved"
+                        (target.ActiveTasks.Length, target.WarmupTasks.Length)
+                        (if isSmall then 1, 0 else 0, 1)
+                        "active and warm-up tasks"
                 })
+
+    for isDeleted in [ false; true ] do
+        preparedTest $"a warm-up without a known end needs an empty changelog: deleted {isDeleted}" (fun desk ->
+            task {
+                let! _ = configure [ "acceptable.recovery.lag", "4" ] desk
+                let! _ = desk.Create("log", 2, [])
+                let! _ = desk.Produce("log", [ 1, batch 5 ])
+                let! _ = send (entering "m" [ logging (info "log" 0) ]) desk
+                let! joined = send (entering "n" [ logging (info "log" 0) ]) desk
+                Expect.equal joined.WarmupTasks[0].Partitions [| 1 |] "warming up"
+
+                if isDeleted then
+                    do! emptyChangelog desk
+
+                let unknown =
+                    StreamsGroupHeartbeatRequest.TaskOffset(
+                        SubtopologyId = "0",
+                        Partition = 1,
+                        Offset = Int64.MaxValue
+                    )
+
+                let! _ =
+                    send
+                        (rest "n" joined.MemberEpoch
+                         |> but (fun one -> one.TaskEndOffsets <- [| unknown |]))
+                        desk
+
+                let! described = describeAt desk
+
+                Expect.equal
+                    described.Members[1].TargetAssignment.ActiveTasks.Length
+                    (if isDeleted then 1 else 0)
+                    "moved"
+            })
 
     testCaseTask "a group beyond the memory for the state is refused with the way out" (fun () ->
         task {

@@ -327,4 +327,5 @@ let startStreams (cluster: Cluster) (home: Home) (groupId: string) (count: int) 
     let tasksOf number =
         Some(StreamsClient.Tasks(number, random, cluster.Judge.Findings))
 
-    startGroup cluster home groupId (StreamsClient.configs (random.Next 2)) count false tasksOf isLast
+    let configs = StreamsClient.configs (random.Next 2) (random.Next 4 > 0)
+    startGroup cluster home groupId configs count false tasksOf isLast

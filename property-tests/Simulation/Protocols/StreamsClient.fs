@@ -5,12 +5,13 @@ module Tansu.PropertyTests.Simulation.StreamsClient
 open System
 open Tansu.Codec.Messages
 
-/// The configurations of the group. Most warm-up tasks report an acceptable lag.
-let configs (standbyCount: int) = [
+/// The configurations of the group. The changelog is empty, so tasks need a warm-up only with a negative lag. Most
+/// warm-up tasks report offsets past the end, which satisfy it.
+let configs (standbyCount: int) (warmsUp: bool) = [
     "streams.session.timeout.ms", "20000"
     "streams.num.standby.replicas", string standbyCount
     "streams.num.warmup.replicas", "1"
-    "streams.acceptable.recovery.lag", "10"
+    "streams.acceptable.recovery.lag", (if warmsUp then "-1" else "0")
 ]
 
 /// The broker creates the changelog topic.
@@ -63,7 +64,7 @@ type Tasks(number: int, random: Random, findings: Findings) =
             StandbyTasks = idsOf standby,
             WarmupTasks = idsOf warmup,
             TaskOffsets = [| for one in warmup -> offsetOf one (random.NextInt64 15L) |],
-            TaskEndOffsets = [| for one in warmup -> offsetOf one 15L |]
+            TaskEndOffsets = [| for one in warmup -> offsetOf one 4L |]
         )
 
     /// Adopts the assignment of a response, if it has one. Returns the active tasks.

@@ -39,6 +39,7 @@ let streaming () =
         EndOffsets = Map.empty
         AsksShutdown = false
         Settings = { StandbyCount = 0; WarmupCount = 0; AcceptableLag = 10L; InitialDelayMs = 0 }
+        SmallTasks = Map.empty
     }
 
     nothing |> ask (AskStreams(StreamsCommand.Heartbeat beat))

@@ -193,6 +193,7 @@ let private streamsBeat epoch =
         EndOffsets = Map.empty
         AsksShutdown = false
         Settings = { StandbyCount = 0; WarmupCount = 0; AcceptableLag = 10L; InitialDelayMs = 0 }
+        SmallTasks = Map.empty
     }
 
     ask (AskStreams(StreamsCommand.Heartbeat beat))

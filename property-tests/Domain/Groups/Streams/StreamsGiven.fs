@@ -130,6 +130,7 @@ let request (app: App) (memberId: string) (world: World) : StreamsHeartbeat =
         EndOffsets = offsets app.Ends
         AsksShutdown = app.ShutsDown
         Settings = settings
+        SmallTasks = Map.empty
     }
 
 /// An entry must not grow with the members that stay as they are.

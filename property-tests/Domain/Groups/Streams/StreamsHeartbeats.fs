@@ -67,6 +67,7 @@ type private Client(memberId: string, processId: string, settings: StreamsSettin
             EndOffsets = Map [ for one in this.Tasks.Warmup + this.Tasks.Standby -> one, 1000L ]
             AsksShutdown = false
             Settings = this.Settings
+            SmallTasks = Map.empty
         }
 
     /// Sends a heartbeat whose reply is lost. Checks that the answer without a command is the same.

@@ -141,12 +141,58 @@ let tests =
                 let world = pairOf warming |> beats { warming with Ends = [ 3, reported ] } [ "b" ]
                 let beat = request { warming with Reached = [ 3, 500L ] } "b" world
 
-                sends (StreamsRules.withEnds (Func<_, _>(fun _ -> last)) beat (groupOf world)) world
+                sends
+                    (StreamsRules.withEnds (Func<_, _>(fun _ -> [| 99L; 99L; 99L; last |])) beat (groupOf world))
+                    world
                 |> if isWarm then
                        aimsAt "b" ([ 3 ], [], [ 2 ])
                    else
                        shows "b" [ 3, 500L ] [ 3, reported ]
                 |> ignore
+
+        testCase "tasks whose changelogs together are within the acceptable lag move at once, and use no warm-up"
+        <| fun () ->
+            let app = {
+                appOf 8 with
+                    Brings =
+                        topologyOf [
+                            { stateful with Changelogs = [| internalTopic "log" 0; internalTopic "u" 0 |] }
+                        ]
+                    Finds = ConsumerGiven.found "u" 3 8 :: (appOf 8).Finds
+                    Warmups = 2
+            }
+
+            let world = beats app [ "a" ] nothing
+
+            for log, other, aims in
+                [
+                    Array.create 8 5L, Array.create 8 5L, ([ 4..7 ], [], [])
+                    Array.create 8 5L, Array.create 8 6L, ([], [], [ 4; 5 ])
+                    [| 0L; 0L; 0L; 0L; 10L; 11L; 0L; 99L |], Array.create 8 0L, ([ 4; 6 ], [], [ 5; 7 ])
+                    Array.create 8 0L, [||], ([], [], [ 4; 5 ])
+                ] do
+                let endsOf = Func<string, int64[]>(fun name -> if name = "log" then log else other)
+
+                sends (StreamsRules.withEnds endsOf (request app "b" world) (groupOf world)) world
+                |> aimsAt "b" aims
+                |> ignore
+
+        testCase "the ends of changelogs are needed only for a warm-up, or for an assignment of running tasks"
+        <| fun () ->
+            let app = { warming with IntervalMs = 100 }
+            let running = beats warming [ "a" ] nothing
+
+            for world, id, epoch, isNeeded in
+                [
+                    nothing, "a", 0, false
+                    beats { warming with DelayMs = 500 } [ "a" ] nothing |> later 100L, "b", 0, false
+                    running, "b", 0, false
+                    later 100L running, "b", 0, true
+                    later 100L running, "a", 1, false
+                    beats app [ "b" ] running |> later 100L, "a", 1, true
+                    pairOf warming, "b", 1, true
+                ] do
+                Expect.equal (StreamsRules.needsEnds world.NowMs 100 id epoch (groupOf world)) isNeeded id
 
         testCase "a task that has been warm moves, also if it lags again before the assignment"
         <| fun () ->
