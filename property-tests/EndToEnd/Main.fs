@@ -11,6 +11,7 @@ let commands () =
         "copy-exactly-once", EndToEnd.PipelineWorker.copy
         "disturb-fleet", EndToEnd.FleetFaults.disturb
         "pipeline", EndToEnd.Pipeline.pipeline
+        "silent-fault", EndToEnd.SilentFaults.run
         "soak", EndToEnd.Soak.soak
     ]
 

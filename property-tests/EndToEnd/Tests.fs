@@ -88,6 +88,7 @@ let tests =
         TransactionReaders.tests
         Pipeline.tests
         JobQueue.heavy FleetFaults.tests
+        SilentFaults.tests
         UnwellBroker.tests
         Tier.ci ClosedPorts.tests
         FlyLifeCycle.tests

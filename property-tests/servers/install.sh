@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|promtool|prometheus|iproute2|bindfs|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|platformatic|python-clients|aiokafka|black|old-librdkafka|sarama|haproxy|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|curl|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|testcontainers|seaweedfs|spark|strace|clang-format|debootstrap|podman|debian-SUITE|released-COMMIT|last-release`.
+#   `install.sh kcat|openssl|promtool|prometheus|iproute2|nftables|bindfs|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|platformatic|python-clients|aiokafka|black|old-librdkafka|sarama|haproxy|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|curl|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|testcontainers|seaweedfs|spark|strace|clang-format|debootstrap|podman|debian-SUITE|released-COMMIT|last-release`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet.
 # All clones share those in the user's cache folder, and get symbolic links to them.
 set -euo pipefail
@@ -99,6 +99,7 @@ kcat | haproxy | black | openssl | shellcheck | mypy | curl | jq | strace | clan
 promtool) type promtool >/dev/null 2>&1 || cached ../../artifacts/prometheus apt prometheus unpack_prometheus promtool ;;
 prometheus) cached ../../artifacts/prometheus-server apt prometheus-server unpack_prometheus prometheus ;;
 iproute2) packages ip iproute2 ;;
+nftables) packages nft nftables ;;
 bindfs) packages bindfs bindfs ;;
 debootstrap) packages debootstrap debootstrap debian-archive-keyring ;;
 # Other releases of Debian, with the name-service modules of a desktop. Only root can create them.

@@ -148,7 +148,8 @@ let private survive (fleet: Fleet) (flows: Flow list) (readers: Reader list) (ra
 
 /// Command that runs the test in its namespace, with a seed as its argument.
 let disturb (arguments: string list) =
-    use fleet = new Fleet()
+    prepareNetwork ()
+    use fleet = new Fleet(3, Bucket, storeAddress)
     createTopics fleet.Bootstrap
 
     let flows = [
@@ -186,26 +187,8 @@ let tests =
     testList "fleet" [
         Jars.omittedWithoutKafka "Java's clients survive the faults too"
         testCaseTask $"kills, suspensions and cut links lose and double no record of {clients}" (fun () ->
-            task {
-                Machine.need "iproute2"
+            if JavaClients.libraries.IsSome then
+                Machine.need "java"
 
-                if JavaClients.libraries.IsSome then
-                    Machine.need "java"
-
-                // With a namespace of processes, brokers and clients end when the command ends.
-                let arguments =
-                    List.ofArray ("--map-root-user --net --pid --mount-proc --fork --kill-child dotnet".Split ' ')
-                    @ [ Machine.runner; "disturb-fleet"; string (int Check.seed) ]
-
-                let start = ProcessStartInfo("unshare", arguments, RedirectStandardOutput = true)
-                start.Environment["PATH"] <- start.Environment["PATH"] + ":/usr/sbin"
-                use running = Process.Start start
-
-                try
-                    let! said = running.StandardOutput.ReadToEndAsync().WaitAsync(patience * 8.0)
-                    do! running.WaitForExitAsync()
-                    Expect.equal running.ExitCode 0 said
-                finally
-                    running.Kill()
-            })
+            runIsolated [ "--map-root-user" ] [ "disturb-fleet"; string (int Check.seed) ])
     ]
