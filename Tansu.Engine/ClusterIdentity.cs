@@ -31,6 +31,16 @@ internal static class ClusterIdentity
         return identity;
     }
 
+    /// <summary>Reads the cluster object, and creates none.</summary>
+    /// <exception cref="StoreRefusedException">The cluster object is missing or corrupt.</exception>
+    public static async Task<ClusterObject> ReadAsync(IStore store, CancellationToken cancellationToken) =>
+        await FindAsync(store, cancellationToken)
+            ?? throw new StoreRefusedException($"{store.Description} holds no cluster.");
+
+    /// <summary>Like <see cref="ReadAsync"/>, but returns null if the store has no cluster object.</summary>
+    public static async Task<ClusterObject?> FindAsync(IStore store, CancellationToken cancellationToken) =>
+        await store.FindClusterAsync(cancellationToken) is { } stored ? Decode(stored, store.Description) : null;
+
     /// <summary>Makes the cluster object of a new cluster. Its id is random unless one is given.</summary>
     public static ClusterObject Propose(string? clusterId, int shardCount, int level, TimeProvider clock) => new()
     {

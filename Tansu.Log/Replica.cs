@@ -124,7 +124,7 @@ public sealed class Replica<TState, TCommand, TEvent, TReply> : IAsyncDisposable
     public LogStatus Status => new(_log.Name, Current.EntryNumber, Age, Measures, IsWriter);
 
     /// <summary>The log as it is stored, for a dump.</summary>
-    public StoredLog Stored => new(_log, StorePatience.None);
+    public StoredLog Stored => new(_log);
 
     /// <summary>Completes when no snapshot is being saved.</summary>
     internal Task LastSave => _fold.Snapshots.LastSave;

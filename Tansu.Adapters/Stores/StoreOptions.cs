@@ -6,6 +6,9 @@ public sealed record StoreOptions
     /// <summary>The defaults.</summary>
     public static StoreOptions Default { get; } = new();
 
+    /// <summary>The options for reading a store while its brokers may be running. Reports nothing.</summary>
+    public static StoreOptions Reading { get; } = new() { IsReadOnly = true, IsBesideBroker = true };
+
     /// <summary>
     /// Receives notices, each a line, that an operator should know but need not act on at once. Examples are an
     /// incomplete last entry that was cut off, a rebuilt index, and a damaged snapshot that was skipped.

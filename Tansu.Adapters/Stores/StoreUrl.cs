@@ -13,21 +13,12 @@ public static class StoreUrl
         "supported URLs are file:///absolute/directory, file://./relative/directory, s3://bucket/prefix, "
         + "azure://account/container/prefix, postgres://user:password@host:port/database, memory:// and null://";
 
-    /// <summary>
-    /// Returns the patience for a store: none if the store is on this machine, otherwise <paramref name="limit"/>.
-    /// </summary>
-    /// <param name="url">The store's URL, as for <see cref="OpenAsync"/>.</param>
-    /// <param name="limit">How long a step may keep failing at a store behind a network.</param>
-    /// <param name="onTrouble">Receives a line for each failure.</param>
-    /// <param name="timeProvider">The clock.</param>
-    public static StorePatience PatienceWith(
-        string url, TimeSpan limit, Action<string>? onTrouble, TimeProvider timeProvider) =>
-        StoreKinds.Of(url).IsLocal() ? StorePatience.None : new StorePatience(limit, onTrouble, timeProvider);
-
-    /// <summary>Returns the patience for a store and its data store, if any: the longer one.</summary>
+    /// <summary>Returns the patience for a store and its data store, if any: none if both are on this host.</summary>
     public static StorePatience PatienceWith(
         string url, string? dataUrl, TimeSpan limit, Action<string>? onTrouble, TimeProvider timeProvider) =>
-        PatienceWith(dataUrl is null || DirectoryOf(dataUrl) is not null ? url : dataUrl, limit, onTrouble, timeProvider);
+        StoreKinds.Of(dataUrl is null || DirectoryOf(dataUrl) is not null ? url : dataUrl).IsLocal()
+            ? StorePatience.None
+            : new StorePatience(limit, onTrouble, timeProvider);
 
     /// <summary>Opens the store that <paramref name="url"/> names.</summary>
     /// <param name="url">

@@ -1,4 +1,3 @@
-using Tansu.Adapters.Stores;
 using Tansu.Domain;
 using Tansu.Engine.Reading;
 
@@ -8,7 +7,7 @@ namespace Tansu.Engine.Checking;
 internal static class ArchiveCheck
 {
     public static async Task RunAsync(
-        RecordsReader reader, ShardState state, StorePatience patience, Action<Finding> note, CancellationToken token)
+        RecordsReader reader, ShardState state, Action<Finding> note, CancellationToken token)
     {
         foreach (var run in state.Archive)
         {
@@ -38,7 +37,7 @@ internal static class ArchiveCheck
         {
             try
             {
-                await patience.DoAsync(read, token);
+                await read();
                 return null;
             }
             catch (Exception failure) when (Salvage.IsLoss(failure))

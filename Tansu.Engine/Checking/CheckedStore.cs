@@ -1,5 +1,4 @@
 using Tansu.Adapters.Stores;
-using Tansu.Codec.Storage;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Reading;
@@ -16,7 +15,7 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 /// A store that a check or a repair has opened, with the replicas that they need. No node is registered, and nothing
 /// runs in the background.
 /// </summary>
-internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyncDisposable
+internal sealed class CheckedStore(IStore store) : IAsyncDisposable
 {
     /// <summary>The longest time to wait for a command, or for the end of a log.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromMinutes(1);
@@ -32,7 +31,7 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
     /// </summary>
     public async Task KeepMomentOfCopyAsync(CancellationToken cancellationToken)
     {
-        var identity = await ReadIdentityAsync(cancellationToken);
+        var identity = await ClusterIdentity.ReadAsync(store, cancellationToken);
         if (identity.CopyOf.Length > 0
             && UnusedCopy.Is(identity, (await OpenCatalogAsync(cancellationToken)).Current.State))
         {
@@ -40,17 +39,10 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
         }
     }
 
-    /// <summary>Reads the cluster object, and creates none.</summary>
-    /// <exception cref="StoreRefusedException">The cluster object is missing or damaged.</exception>
-    public async Task<ClusterObject> ReadIdentityAsync(CancellationToken cancellationToken) => ClusterIdentity.Decode(
-        await patience.RunAsync(() => store.FindClusterAsync(cancellationToken).AsTask(), cancellationToken)
-            ?? throw new StoreRefusedException($"{store.Description} holds no cluster."),
-        store.Description);
-
     /// <summary>Opens the catalog, and reads it to its end.</summary>
     public async Task<CatalogReplica> OpenCatalogAsync(CancellationToken cancellationToken)
     {
-        var identity = await ReadIdentityAsync(cancellationToken);
+        var identity = await ClusterIdentity.ReadAsync(store, cancellationToken);
         var settings = new CatalogSettings(identity.ShardCount, int.MaxValue);
         var decider = new CatalogDecider(settings, identity.FormatLevel);
         return await OpenAsync(StoredLog.CatalogName, decider, new CatalogCodec(settings), cancellationToken);
@@ -62,19 +54,16 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
     {
         // Settings affect only the decisions about producers, groups and transactions, and none are made here.
         var settings = new ShardSettings(long.MaxValue, GroupSettings.Default, TransactionSettings.Default);
-        var identity = await ReadIdentityAsync(cancellationToken);
+        var identity = await ClusterIdentity.ReadAsync(store, cancellationToken);
         var decider = new ShardDecider(settings, ClusterIdentity.FirstLevel(identity, ShardNames.IndexOf(name)));
         var replica = await OpenAsync(name, decider, new ShardCodec(), cancellationToken);
-        var log = await OpenLogAsync(name, cancellationToken);
+        var log = await store.OpenLogAsync(name, cancellationToken);
         return (replica, new RecordsReader(0, log, store.Blobs, new RecordCache(0), 0));
     }
 
     /// <summary>Reads the log of schemas to its end.</summary>
     public async Task<Published<RegistryState>> ReadSchemasAsync(CancellationToken cancellationToken) =>
         (await OpenAsync(SchemaLog.Name, new RegistryDecider(), new RegistryCodec(), cancellationToken)).Current;
-
-    public Task<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken) =>
-        patience.RunAsync(() => store.OpenLogAsync(name, cancellationToken).AsTask(), cancellationToken);
 
     public async ValueTask DisposeAsync()
     {
@@ -96,13 +85,12 @@ internal sealed class CheckedStore(IStore store, StorePatience patience) : IAsyn
         var options = new ReplicaOptions
         {
             IsShared = store.Limits.IsShared,
-            Patience = patience,
             Trims = false,
             ReadsStandby = true,
             TimeProvider = _clock,
             MaxBackoff = TimeSpan.FromMilliseconds(50),
         };
-        var log = await OpenLogAsync(name, cancellationToken);
+        var log = await store.OpenLogAsync(name, cancellationToken);
         var replica = await Replica<TState, TCommand, TEvent, TReply>.OpenAsync(
             log, store.Blobs, decider, codec, new NoObserver<TEvent>(), options, cancellationToken);
         _replicas.Add(replica);

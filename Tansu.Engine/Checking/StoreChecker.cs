@@ -88,11 +88,8 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             ? finding with { Topic = topic.Name }
             : finding;
 
-    private async Task<CheckedStore> OpenAsync(Action<string> onDamage, CancellationToken cancellationToken)
-    {
-        var options = new StoreOptions { IsReadOnly = true, IsBesideBroker = true, OnDamage = onDamage };
-        return new CheckedStore(await patience.RunAsync(() => openAsync(options), cancellationToken), patience);
-    }
+    private async Task<CheckedStore> OpenAsync(Action<string> onDamage, CancellationToken token) =>
+        new(await patience.OpenAsync(() => openAsync(StoreOptions.Reading with { OnDamage = onDamage }), token));
 
     private async Task<List<Finding>> CheckClusterAsync(CancellationToken cancellationToken)
     {
@@ -101,9 +98,8 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         await using var opened = await OpenAsync(Note, cancellationToken);
         var store = opened.Store;
         Description = store.Description;
-        await patience.DoAsync(
-            () => ClusterGuard.CompareAsync(store, Note, isReadOnly: true, cancellationToken), cancellationToken);
-        _shardCount = (await opened.ReadIdentityAsync(cancellationToken)).ShardCount;
+        await ClusterGuard.CompareAsync(store, Note, isReadOnly: true, cancellationToken);
+        _shardCount = (await ClusterIdentity.ReadAsync(store, cancellationToken)).ShardCount;
         _shardCount += await FindAddedShardsAsync(cancellationToken);
         return findings;
     }
@@ -160,8 +156,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
 
         // Read the mark before the log, which a broker may make longer meanwhile.
         var mark = store.Marks is { } marks
-            ? await patience.RunAsync(
-                () => new StoreMarks(marks, Note).ReadEndAsync(name, cancellationToken), cancellationToken)
+            ? await new StoreMarks(marks, Note).ReadEndAsync(name, cancellationToken)
             : null;
         try
         {
@@ -171,7 +166,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 _catalog = known.State;
                 await RequireWholeAsync(
                     known.EntryNumber, () => Task.FromResult(LogGuard.FindEntries(_hasShardEntries)));
-                if (await IsUnfinishedAsync(opened, known, cancellationToken))
+                if (await IsUnfinishedAsync(store, known, cancellationToken))
                 {
                     Note(UnusedCopy.Unfinished(store).Message);
                 }
@@ -180,7 +175,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             {
                 var known = await opened.ReadSchemasAsync(cancellationToken);
                 await RequireWholeAsync(known.EntryNumber, static () => Task.FromResult<string?>(null));
-                var log = await opened.OpenLogAsync(name, cancellationToken);
+                var log = await store.OpenLogAsync(name, cancellationToken);
                 await CheckSchemasAsync(log, known.State, Note, cancellationToken);
             }
             else
@@ -196,7 +191,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                     : Task.CompletedTask);
             }
 
-            var stored = new StoredLog(await opened.OpenLogAsync(name, cancellationToken), patience);
+            var stored = new StoredLog(await store.OpenLogAsync(name, cancellationToken));
             await HistoryCheck.RunAsync(name, stored, Note, cancellationToken);
         }
         catch (StoreRefusedException refused)
@@ -220,19 +215,18 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
 
         async Task RequireWholeAsync(long end, Func<Task<string?>> findUseAsync)
         {
-            var log = await opened.OpenLogAsync(name, cancellationToken);
-            await patience.DoAsync(
-                () => LogGuard.RequireWholeAsync(log, end, mark, findUseAsync, cancellationToken), cancellationToken);
+            var log = await store.OpenLogAsync(name, cancellationToken);
+            await LogGuard.RequireWholeAsync(log, end, mark, findUseAsync, cancellationToken);
         }
     }
 
-    private async Task<bool> IsUnfinishedAsync(
-        CheckedStore opened, Published<CatalogState> catalog, CancellationToken cancellationToken)
+    private static async Task<bool> IsUnfinishedAsync(
+        IStore store, Published<CatalogState> catalog, CancellationToken cancellationToken)
     {
         try
         {
-            var identity = await opened.ReadIdentityAsync(cancellationToken);
-            return await UnusedCopy.IsUnfinishedAsync(opened.Store, identity, catalog, patience, cancellationToken);
+            var identity = await ClusterIdentity.ReadAsync(store, cancellationToken);
+            return await UnusedCopy.IsUnfinishedAsync(store, identity, catalog, cancellationToken);
         }
         catch (StoreRefusedException)
         {
@@ -242,7 +236,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
     }
 
     /// <summary>Reads each entry that holds the text of a schema. No snapshot has these texts.</summary>
-    private async Task CheckSchemasAsync(
+    private static async Task CheckSchemasAsync(
         IEventLog log, Domain.Schemas.RegistryState state, Action<string> note, CancellationToken cancellationToken)
     {
         var parallel = new ParallelOptions { MaxDegreeOfParallelism = ParallelReads, CancellationToken = cancellationToken };
@@ -250,7 +244,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         {
             try
             {
-                await patience.RunAsync(() => SchemaLog.ReadEntryAsync(log, ofEntry.Key, token), token);
+                await SchemaLog.ReadEntryAsync(log, ofEntry.Key, token);
             }
             catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
             {
@@ -279,7 +273,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         {
             try
             {
-                return await patience.RunAsync(read, cancellationToken);
+                return await read();
             }
             catch (Exception failure) when (Salvage.IsLoss(failure))
             {
@@ -355,12 +349,12 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             }
         });
         await ListAsync(null, state.DeadPages).CountAsync(cancellationToken);
-        await ArchiveCheck.RunAsync(reader, state, patience, note, cancellationToken);
+        await ArchiveCheck.RunAsync(reader, state, note, cancellationToken);
         foreach (var part in state.Ledger.Parts)
         {
             try
             {
-                await patience.RunAsync(() => reader.Index.ReadRowsAsync(part, cancellationToken), cancellationToken);
+                await reader.Index.ReadRowsAsync(part, cancellationToken);
             }
             catch (Exception failure) when (Salvage.IsLoss(failure))
             {
@@ -373,23 +367,20 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         }
     }
 
-    private async Task<Finding?> CheckChunkAsync(
+    private static async Task<Finding?> CheckChunkAsync(
         string name, RecordsReader reader, TopicPartition key, Chunk chunk, CancellationToken cancellationToken)
     {
         var offsets = new OffsetSpan(chunk.BaseOffset, chunk.LastOffset);
         try
         {
             using var lease = new RecordLease();
-            await patience.RunAsync(
-                () => reader.ReadChunkAsync(chunk, lease, cancellationToken).AsTask(), cancellationToken);
+            await reader.ReadChunkAsync(chunk, lease, cancellationToken);
             return null;
         }
         catch (Exception failure) when (failure is StoreRefusedException || Salvage.IsLoss(failure))
         {
             // Other refusals, such as for a missing right, are no reason to give records up.
-            var salvage = Salvage.IsLoss(failure)
-                ? await patience.RunAsync(() => Salvage.ReadAsync(reader, chunk), cancellationToken)
-                : null;
+            var salvage = Salvage.IsLoss(failure) ? await Salvage.ReadAsync(reader, chunk) : null;
             return OfRecords(name, key, failure.Message, salvage, offsets) with { Chunk = chunk };
         }
     }

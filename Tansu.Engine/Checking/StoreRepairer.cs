@@ -34,7 +34,7 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
     {
         findings = [.. findings];
         await using var opened = new CheckedStore(
-            await patience.RunAsync(() => openAsync(StoreOptions.Default), cancellationToken), patience);
+            await patience.OpenAsync(() => openAsync(StoreOptions.Default), cancellationToken));
 
         // A check that cannot read the catalog offers no repair of records.
         await (findings.Any(static finding => finding is { IsOfObject: true, Repair: not null })
@@ -45,8 +45,7 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
         {
             if (ofLog.First() is { LogEnd: { } end } lost)
             {
-                await patience.DoAsync(
-                    () => AcceptEndAsync(opened.Store, ofLog.Key, end, cancellationToken), cancellationToken);
+                await AcceptEndAsync(opened.Store, ofLog.Key, end, cancellationToken);
                 onDone(lost, true);
                 continue;
             }
@@ -56,6 +55,7 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
             // A part of the ledger is counted from the index pages, so those are repaired first.
             foreach (var finding in ofLog.OrderBy(static finding => finding.Part is not null))
             {
+                // A repair may read other copies, whose stores do not retry.
                 onDone(finding,
                     await patience.RunAsync(() => TryRepairAsync(shard, finding, cancellationToken), cancellationToken));
             }

@@ -163,7 +163,8 @@ internal static class ClusterOpener
         await starting.Settled();
         var opened = await catalog;
         await starting;
-        if (await UnusedCopy.IsUnfinishedAsync(store, identity, opened.Current, options.Patience, cancellationToken))
+        var retrying = new RetryingStore(store, options.Patience);
+        if (await UnusedCopy.IsUnfinishedAsync(retrying, identity, opened.Current, cancellationToken))
         {
             // Look again: another broker may have registered and written meanwhile.
             await opened.CatchUpAsync(options.StoreTimeout);
@@ -261,7 +262,7 @@ internal static class ClusterOpener
             await catalogLog.NoteTimelineAsync(options.StartTimeout).WaitAsync(cancellationToken);
             if (options.BeforeRollback is { } before)
             {
-                recovery = new(before, catalogLog, shards, PastCluster.Of(store, identity, options.Patience), options);
+                recovery = new(before, catalogLog, shards, PastCluster.Of(retrying, identity), options);
                 await recovery.ReportAsync(options.StartTimeout, cancellationToken).WaitAsync(cancellationToken);
                 shardOpener.HasLostCommits = recovery.HasLoss;
             }

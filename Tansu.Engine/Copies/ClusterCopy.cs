@@ -61,6 +61,7 @@ public sealed class ClusterCopy : IAsyncDisposable
             cancellationToken);
         try
         {
+            source.RetryWith(request.Patience);
             await request.Patience.DoAsync(
                 () => source.RequireOwnHoldAsync(request.TimeProvider.GetUtcNow(), cancellationToken),
                 cancellationToken);
@@ -114,7 +115,7 @@ public sealed class ClusterCopy : IAsyncDisposable
 
     /// <inheritdoc cref="LastBackup.RecordAsync"/>
     public Task RecordBackupAsync(CancellationToken token) =>
-        LastBackup.RecordAsync(_source.First.Blobs, Plan.MomentMs, _request.Patience, _request.OnNotice, token);
+        LastBackup.RecordAsync(_source.First.Blobs, Plan.MomentMs, _request.OnNotice, token);
 
     /// <inheritdoc/>
     public ValueTask DisposeAsync() => _source.DisposeAsync();
@@ -148,7 +149,7 @@ public sealed class ClusterCopy : IAsyncDisposable
             MomentMs = _moment.TimeMs,
             ReplacedMomentMs = target?.MomentMs,
             Topics = _moment.Catalog.TopicsById.Count,
-            Groups = await _request.Patience.RunAsync(() => CountGroupsAsync(cancellationToken), cancellationToken),
+            Groups = await CountGroupsAsync(cancellationToken),
             Users = Restoration.securityOfCopy(_moment.LatestCatalog.Security, _moment.Catalog.Security).Users.Count,
             IsSecuredSince = Restoration.isSecuredSince(_moment.LatestCatalog.Security, _moment.Catalog.Security),
             Schemas = _moment.Schemas?.Schemas.Count ?? 0,
@@ -231,16 +232,13 @@ public sealed class ClusterCopy : IAsyncDisposable
             shards,
             _moment.Schemas is { } schemas ? (schemas, (await _moment.Past.SchemasAsync(cancellationToken)).Log) : null,
             cancellationToken);
-        await _request.Patience.DoAsync(() => target.DeleteUnheldAsync(surplus, cancellationToken), cancellationToken);
+        await target.DeleteUnheldAsync(surplus, cancellationToken);
         return target.Identity.ClusterId;
 
         async Task DetachAsync(int index)
         {
             var (log, reader) = await OpenShardAsync(index, cancellationToken);
-            var records = new PastRecords(log, reader, blobs, _request.Patience, _request.TimeProvider)
-            {
-                OnMoved = _request.OnCopied,
-            };
+            var records = new PastRecords(log, reader, blobs, _request.TimeProvider) { OnMoved = _request.OnCopied };
             states[index] = await records.DetachAsync(_moment.Shards[index], _moment.Ends, cancellationToken);
         }
     }

@@ -15,7 +15,6 @@ internal sealed class ClusterMoment
     private const int Tries = 3;
 
     private readonly SourceStore _source;
-    private readonly StorePatience _patience;
 
     /// <summary>
     /// The catalog's last entry if the source is a copy that no broker has used; otherwise null. Such a backup has only
@@ -23,13 +22,10 @@ internal sealed class ClusterMoment
     /// </summary>
     private long? _backupEntry;
 
-    private ClusterMoment(SourceStore source, StorePatience patience)
+    private ClusterMoment(SourceStore source)
     {
-        (_source, _patience) = (source, patience);
-        Past = new PastCluster(source.Identity, source.OpenLogAsync, source.First.Blobs, patience)
-        {
-            ParallelShards = 8,
-        };
+        _source = source;
+        Past = new PastCluster(source.Identity, source.OpenLogAsync, source.First.Blobs) { ParallelShards = 8 };
     }
 
     public PastCluster Past { get; }
@@ -69,7 +65,7 @@ internal sealed class ClusterMoment
     public static async Task<ClusterMoment> ReadAsync(
         SourceStore source, CopyRequest request, CancellationToken cancellationToken)
     {
-        var moment = new ClusterMoment(source, request.Patience);
+        var moment = new ClusterMoment(source);
         await moment.ReadAsync(request, cancellationToken);
         return moment;
     }
@@ -105,9 +101,7 @@ internal sealed class ClusterMoment
 
     private async Task ReadAsync(CopyRequest request, CancellationToken cancellationToken)
     {
-        await _patience.DoAsync(
-            () => ClusterGuard.CompareAsync(_source.First, null, isReadOnly: true, cancellationToken),
-            cancellationToken);
+        await ClusterGuard.CompareAsync(_source.First, null, isReadOnly: true, cancellationToken);
         var catalog = await ReadLatestCatalogAsync(cancellationToken);
         LatestCatalog = catalog.State;
         if (catalog.EntryNumber == 0)
@@ -136,7 +130,7 @@ internal sealed class ClusterMoment
         }
 
         var attached = LatestCatalog.DataStore.TryGet(out var named) ? named : null;
-        await _patience.DoAsync(() => _source.RequireDataStoreAsync(attached, cancellationToken), cancellationToken);
+        await _source.RequireDataStoreAsync(attached, cancellationToken);
         var latest = await ReadLatestShardsAsync(
             Domain.Catalog.shardCount(Past.Settings, LatestCatalog), cancellationToken);
         var schemas = LatestCatalog.HasSchemaLog
@@ -237,8 +231,7 @@ internal sealed class ClusterMoment
         where TState : class
     {
         var mark = _source.First.Marks is { } marks
-            ? await _patience.RunAsync(
-                () => new StoreMarks(marks, null).ReadEndAsync(name, cancellationToken), cancellationToken)
+            ? await new StoreMarks(marks, null).ReadEndAsync(name, cancellationToken)
             : null;
         var own = _source.Identity.ParentUrl.Length > 0 ? _source.First.Blobs : _source.Blobs;
         Task<string?> FindUseAsync() => LogGuard.FindObjectAsync(own, name, cancellationToken);
@@ -248,10 +241,7 @@ internal sealed class ClusterMoment
             {
                 var past = await openAsync();
                 var latest = await past.ReadAsync(long.MaxValue, null, 0, cancellationToken);
-                await _patience.DoAsync(
-                    () => LogGuard.RequireWholeAsync(
-                        past.Log, latest.EntryNumber, mark, FindUseAsync, cancellationToken),
-                    cancellationToken);
+                await LogGuard.RequireWholeAsync(past.Log, latest.EntryNumber, mark, FindUseAsync, cancellationToken);
                 return latest;
             }
             catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)

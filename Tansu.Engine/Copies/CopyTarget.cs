@@ -30,7 +30,7 @@ internal sealed class CopyTarget : IAsyncDisposable
     private CopyTarget(IStore store, ClusterObject identity, CopyRequest request, ClusterMoment moment)
     {
         (Store, Identity, _request, _moment) = (store, identity, request, moment);
-        _past = PastCluster.Of(store, identity, request.Patience);
+        _past = PastCluster.Of(store, identity);
     }
 
     public IStore Store { get; }
@@ -62,8 +62,7 @@ internal sealed class CopyTarget : IAsyncDisposable
         IStore? store = null;
         try
         {
-            var options = new StoreOptions { IsReadOnly = true, IsBesideBroker = true };
-            store = await OpenAsync(request, options, cancellationToken);
+            store = await OpenAsync(request, StoreOptions.Reading, cancellationToken);
             Task<byte[]?> ReadAsync() => store.FindClusterAsync(cancellationToken).AsTask();
             return await CheckAsync(store, request, wanted, moment, ReadAsync, cancellationToken);
         }
@@ -132,14 +131,13 @@ internal sealed class CopyTarget : IAsyncDisposable
         var entries = schemas is null ? [] : await FindTextsAsync(schemas.Value.State, cancellationToken);
         if (schemas is not null)
         {
-            await SchemaTexts
-                .ReadLackingAsync(schemas.Value.State, schemas.Value.Log, entries, _request.Patience, cancellationToken)
+            await SchemaTexts.ReadLackingAsync(schemas.Value.State, schemas.Value.Log, entries, cancellationToken)
                 .CountAsync(cancellationToken);
         }
 
         // A broker registers in the catalog before it writes to a shard.
-        var catalogLog = await _past.CatalogAsync(cancellationToken);
-        if ((await catalogLog.ReadHeadsAsync(_ends[StoredLog.CatalogName].Number, 1, cancellationToken)).Count > 0)
+        var catalogLog = (await _past.CatalogAsync(cancellationToken)).Log;
+        if ((await catalogLog.ReadHeadsAsync(_ends[catalogLog.Name].Number, 1, cancellationToken)).Count > 0)
         {
             throw Changed();
         }
@@ -167,7 +165,7 @@ internal sealed class CopyTarget : IAsyncDisposable
                     end.Key + _moment.MarkSuffix, end.Value.Entry, end.Value.TimeMs, cancellationToken))));
         }
 
-        await Task.WhenAll(finishing.Select(finish => _request.Patience.DoAsync(finish, cancellationToken)));
+        await Task.WhenAll(finishing.Select(static finish => finish()));
 
         // Returns the step that marks the log, and trims the states before this one.
         async Task<Func<Task>> ReplaceAsync<TState, TEvent>(
@@ -244,7 +242,7 @@ internal sealed class CopyTarget : IAsyncDisposable
                 throw new RestoreException($"{store.Description} is or was a standby. Specify an empty location.");
             }
 
-            var target = new CopyTarget(store, found, request, moment);
+            var target = new CopyTarget(new RetryingStore(store, request.Patience), found, request, moment);
             await target.ReadEarlierAsync(cancellationToken);
             return result = target;
         }
@@ -289,10 +287,7 @@ internal sealed class CopyTarget : IAsyncDisposable
         {
             var marks = new StoreMarks(Store.Marks!, null);
             if (lacking is null
-                && await _request.Patience.RunAsync(
-                    () => marks.ReadSourceAsync(name + _moment.MarkSuffix, cancellationToken),
-                    cancellationToken)
-                    is var (entry, timeMs)
+                && await marks.ReadSourceAsync(name + _moment.MarkSuffix, cancellationToken) is var (entry, timeMs)
                 && !await _moment.HasEntryAsync(name, entry, timeMs, cancellationToken))
             {
                 lacking = $"entry {entry} of log {name}";
@@ -341,8 +336,7 @@ internal sealed class CopyTarget : IAsyncDisposable
         {
             try
             {
-                await _request.Patience.RunAsync(
-                    () => SchemaLog.ReadEntryAsync(log.Log, ofEntry.Key, cancellationToken), cancellationToken);
+                await SchemaLog.ReadEntryAsync(log.Log, ofEntry.Key, cancellationToken);
                 ofEntry.ToList().ForEach(guid => entries[guid] = ofEntry.Key);
             }
             catch (Exception failure) when (failure is EntryMissingException or StoreRefusedException)
@@ -364,8 +358,7 @@ internal sealed class CopyTarget : IAsyncDisposable
         CancellationToken cancellationToken)
     {
         var codec = new EntryCodec<RegistryState, RegistryEvent>(registryCodec, SchemaLog.Name);
-        await foreach (var texts in SchemaTexts.ReadLackingAsync(
-            state, source, entries, _request.Patience, cancellationToken))
+        await foreach (var texts in SchemaTexts.ReadLackingAsync(state, source, entries, cancellationToken))
         {
             var number = await AppendAsync(
                 SchemaLog.Name,

@@ -38,12 +38,9 @@ internal sealed class ObjectCopier(
     public ByteBudget? Share { get; init; }
 
     /// <summary>The bytes that the target lacks.</summary>
-    public Task<long> MeasureAsync(CancellationToken cancellationToken) => request.Patience.RunAsync(
-        () => CompareAsync(cancellationToken)
-            .Select(static one => one.InTarget == Missing ? Math.Max(0, one.InSource) : 0)
-            .SumAsync(cancellationToken)
-            .AsTask(),
-        cancellationToken);
+    public ValueTask<long> MeasureAsync(CancellationToken cancellationToken) => CompareAsync(cancellationToken)
+        .Select(static one => one.InTarget == Missing ? Math.Max(0, one.InSource) : 0)
+        .SumAsync(cancellationToken);
 
     /// <summary>Copies the objects that the target lacks, and mends those that may be damaged there.</summary>
     /// <param name="provenUntilMs">
@@ -54,20 +51,14 @@ internal sealed class ObjectCopier(
     /// <exception cref="RestoreException">Neither store has a piece whole that the state needs.</exception>
     public async Task CopyAsync(long provenUntilMs, CancellationToken cancellationToken)
     {
-        // Only a failed listing or index page repeats the whole, which then copies nothing twice.
-        await request.Patience.DoAsync(CopyAllAsync, cancellationToken);
+        await foreach (var portion in CompareAsync(cancellationToken).Where(IsOpen).Chunk(PortionObjects))
+        {
+            await CopyPortionAsync(portion, cancellationToken);
+        }
 
         bool IsOpen(Lengths one) => one.InTarget == Missing
             || (one.InSource != Missing && one.InSource != one.InTarget)
             || DataObjectName.TimeOf(one.Name) >= provenUntilMs;
-
-        async Task CopyAllAsync()
-        {
-            await foreach (var portion in CompareAsync(cancellationToken).Where(IsOpen).Chunk(PortionObjects))
-            {
-                await CopyPortionAsync(portion, cancellationToken);
-            }
-        }
     }
 
     /// <summary>Copies some objects. Fails as the copy of all objects does.</summary>
@@ -169,7 +160,7 @@ internal sealed class ObjectCopier(
             throw Damaged(one.Name, finding);
         }
 
-        await PutAsync(one.Name, content, token);
+        await target!.PutAsync(one.Name, new ReadOnlySequence<byte>(content), token);
         request.OnCopied?.Invoke(content.Length);
     }
 
@@ -197,18 +188,12 @@ internal sealed class ObjectCopier(
             }
         }
 
-        await PutAsync(one.Name, content, token);
+        await target!.PutAsync(one.Name, new ReadOnlySequence<byte>(content), token);
         request.OnNotice?.Invoke($"object {one.Name} was corrupt in the target and has been repaired");
     }
 
-    private Task ReadAsync(IBlobStore store, string name, int position, Memory<byte> bytes, CancellationToken token) =>
-        bytes.IsEmpty
-            ? Task.CompletedTask
-            : request.Patience.DoAsync(() => store.ReadAsync(name, position, bytes, token).AsTask(), token);
-
-    private Task PutAsync(string name, ReadOnlyMemory<byte> content, CancellationToken token) =>
-        request.Patience.DoAsync(
-            () => target!.PutAsync(name, new ReadOnlySequence<byte>(content), token).AsTask(), token);
+    private static Task ReadAsync(IBlobStore store, string name, int at, Memory<byte> bytes, CancellationToken token) =>
+        bytes.IsEmpty ? Task.CompletedTask : store.ReadAsync(name, at, bytes, token).AsTask();
 
     /// <summary>Enumerates the needed objects with their lengths in both stores, and notes the surplus.</summary>
     public async IAsyncEnumerable<Lengths> CompareAsync([EnumeratorCancellation] CancellationToken cancellationToken)

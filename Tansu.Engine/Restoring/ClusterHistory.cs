@@ -56,8 +56,7 @@ public sealed class ClusterHistory
     {
         (_store, _catalog, _shards, _schemas, Holds, _options) = (store, catalog, shards, schemas, holds, options);
         _createdAtMs = identity.CreatedAtMs;
-        _past = new PastCluster(
-            identity, (name, token) => store.OpenLogAsync(name, token).AsTask(), store.FirstBlobs, StorePatience.None);
+        _past = new PastCluster(identity, store.OpenLogAsync, store.FirstBlobs);
     }
 
     /// <summary>The holds of forks and running restores.</summary>

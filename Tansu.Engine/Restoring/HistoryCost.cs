@@ -38,7 +38,7 @@ internal static class HistoryCost
         {
             try
             {
-                var heads = await log.ReadHeadsAsync(number - 1, 1, cancellationToken);
+                var heads = await log.Log.ReadHeadsAsync(number - 1, 1, cancellationToken);
                 return heads.Sum(static head => (long)head.Head.Length + head.PayloadLength);
             }
             catch (EntryMissingException)

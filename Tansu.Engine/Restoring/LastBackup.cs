@@ -49,14 +49,14 @@ public sealed class LastBackup(IStore store, Func<IStore?> standby, TimeProvider
 
     /// <summary>Records a complete backup. A source that rejects the write causes only a notice.</summary>
     internal static async Task RecordAsync(
-        IBlobStore source, long momentMs, StorePatience patience, Action<string>? onNotice, CancellationToken token)
+        IBlobStore source, long momentMs, Action<string>? onNotice, CancellationToken token)
     {
         var bytes = new byte[Bytes];
         BinaryPrimitives.WriteInt64BigEndian(bytes, momentMs);
         BinaryPrimitives.WriteUInt32BigEndian(bytes.AsSpan(sizeof(long)), ChecksumOf(momentMs));
         try
         {
-            await patience.DoAsync(() => source.PutAsync(Name, new(bytes), token).AsTask(), token);
+            await source.PutAsync(Name, new(bytes), token);
         }
         catch (StoreException failure)
         {

@@ -11,12 +11,8 @@ namespace Tansu.Engine.Restoring;
 /// <param name="identity">The cluster object.</param>
 /// <param name="openLogAsync">Opens a log, which shows at least the entries that exist at the call.</param>
 /// <param name="history">The store of the checkpoints.</param>
-/// <param name="patience">The time for which reads are tried again while the store fails.</param>
 internal sealed class PastCluster(
-    ClusterObject identity,
-    Func<string, CancellationToken, Task<IEventLog>> openLogAsync,
-    IBlobStore history,
-    StorePatience patience)
+    ClusterObject identity, Func<string, CancellationToken, ValueTask<IEventLog>> openLogAsync, IBlobStore history)
 {
     /// <summary>Settings affect only decisions, and none are made here.</summary>
     private static readonly ShardSettings AnySettings =
@@ -28,8 +24,8 @@ internal sealed class PastCluster(
     public int ParallelShards { get; init; } = 1;
 
     /// <summary>Reads the past of the cluster in an open store.</summary>
-    public static PastCluster Of(IStore store, ClusterObject identity, StorePatience patience) =>
-        new(identity, (name, token) => store.OpenLogAsync(name, token).AsTask(), store.Blobs, patience);
+    public static PastCluster Of(IStore store, ClusterObject identity) =>
+        new(identity, store.OpenLogAsync, store.Blobs);
 
     public Task<PastLog<CatalogState, CatalogEvent>> CatalogAsync(CancellationToken cancellationToken) => OpenAsync(
         StoredLog.CatalogName,
@@ -161,10 +157,9 @@ internal sealed class PastCluster(
         ILogCodec<TState, TEvent> codec,
         CancellationToken cancellationToken)
         where TState : class => new(
-        await patience.RunAsync(() => openLogAsync(name, cancellationToken), cancellationToken),
+        await openLogAsync(name, cancellationToken),
         new Checkpoints(history, name),
         decider.Initial,
         (state, events, context) => decider.Evolve(state, events, context).Item1,
-        codec,
-        patience);
+        codec);
 }

@@ -18,10 +18,8 @@ namespace Tansu.Engine.Restoring;
 /// <param name="log">The shard's log.</param>
 /// <param name="reader">Reads the shard's records.</param>
 /// <param name="target">Gets the new objects.</param>
-/// <param name="patience">The time for which requests are tried again while a store fails.</param>
 /// <param name="timeProvider">The clock.</param>
-internal sealed class PastRecords(
-    IEventLog log, RecordsReader reader, IBlobStore target, StorePatience patience, TimeProvider timeProvider)
+internal sealed class PastRecords(IEventLog log, RecordsReader reader, IBlobStore target, TimeProvider timeProvider)
 {
     /// <summary>The size of the new segments, which is also the memory for the records.</summary>
     private const int SegmentBytes = 8 * 1024 * 1024;
@@ -59,8 +57,7 @@ internal sealed class PastRecords(
         async Task MoveAsync()
         {
             var chunks = portion.ConvertAll(static one => one.Chunk);
-            var loaded = await patience.RunAsync(
-                () => loader.LoadAsync(chunks, memory: null, cancellationToken).AsTask(), cancellationToken);
+            var loaded = await loader.LoadAsync(chunks, memory: null, cancellationToken);
             var writer = new SegmentWriter(target, names, CompactionLimits.Default);
             foreach (var run in Runs(portion))
             {
@@ -80,7 +77,7 @@ internal sealed class PastRecords(
 
             if (writer.Length > 0)
             {
-                await patience.DoAsync(() => writer.PutAsync(cancellationToken).AsTask(), cancellationToken);
+                await writer.PutAsync(cancellationToken);
             }
 
             OnMoved?.Invoke(bytes);
@@ -123,8 +120,7 @@ internal sealed class PastRecords(
         var ended = Restoration.endTransactions(ends, Store, timeMs, state);
         if (length > 0)
         {
-            var content = Sequences.Of(CollectionsMarshal.AsSpan(markers));
-            await patience.DoAsync(() => target.PutAsync(name, content, cancellationToken).AsTask(), cancellationToken);
+            await target.PutAsync(name, Sequences.Of(CollectionsMarshal.AsSpan(markers)), cancellationToken);
         }
 
         return ended;

@@ -10,16 +10,13 @@ namespace Tansu.Engine.Restoring;
 /// </summary>
 internal sealed class SourceStore : IAsyncDisposable
 {
-    private static readonly StoreOptions Reading =
-        new() { IsReadOnly = true, IsBesideBroker = true, OnDamage = static _ => { } };
-
     private readonly Dictionary<string, IEventLog> _logs = new(StringComparer.Ordinal);
     private IStore? _data;
     private SourceStore? _parent;
 
     private SourceStore(IStore first) => (First, Blobs, Holds) = (first, first.Blobs, new HoldStore(first.Blobs));
 
-    public IStore First { get; }
+    public IStore First { get; private set; }
 
     public ClusterObject Identity { get; private set; } = new();
 
@@ -32,16 +29,13 @@ internal sealed class SourceStore : IAsyncDisposable
     public static async Task<SourceStore> OpenAsync(
         string url, string? dataUrl, StoreOpener open, CancellationToken cancellationToken)
     {
-        var source = new SourceStore(await open(url, Reading, cancellationToken));
+        var source = new SourceStore(await open(url, StoreOptions.Reading, cancellationToken));
         try
         {
-            source.Identity = ClusterIdentity.Decode(
-                await source.First.FindClusterAsync(cancellationToken)
-                    ?? throw new StoreRefusedException($"{source.First.Description} holds no cluster."),
-                source.First.Description);
+            source.Identity = await ClusterIdentity.ReadAsync(source.First, cancellationToken);
             if (dataUrl is not null)
             {
-                source._data = await open(dataUrl, Reading, cancellationToken);
+                source._data = await open(dataUrl, StoreOptions.Reading, cancellationToken);
                 source.Blobs = new TwoStoreBlobs(source.Blobs, source._data.Blobs);
             }
             else if (source.Identity.ParentUrl.Length > 0)
@@ -81,6 +75,14 @@ internal sealed class SourceStore : IAsyncDisposable
         }
     }
 
+    /// <summary>Retries all later requests except those for holds, so that a failed copy exits at once.</summary>
+    public void RetryWith(StorePatience patience)
+    {
+        First = new RetryingStore(First, patience);
+        Blobs = new RetryingBlobs(Blobs, patience);
+        _data = _data is null ? null : new RetryingStore(_data, patience);
+    }
+
     /// <summary>
     /// Checks that this cluster, and each one that it is a fork of, still keeps the objects of a fork.
     /// </summary>
@@ -117,7 +119,7 @@ internal sealed class SourceStore : IAsyncDisposable
         _parent?.RequireHoldAsync(Identity, now, cancellationToken) ?? Task.CompletedTask;
 
     /// <summary>Opens a log. A directory shows a log as it was when it was opened, so this closes it first.</summary>
-    public async Task<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken)
+    public async ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken)
     {
         IEventLog? earlier;
         lock (_logs)

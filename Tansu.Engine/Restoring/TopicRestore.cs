@@ -282,7 +282,7 @@ internal sealed class TopicRestore
     {
         var past = _shards[shard.Index];
         var log = (await _past.ShardAsync(shard.Index, cancellationToken)).Log;
-        var state = await new PastRecords(log, shard.Reader, blobs, StorePatience.None, _options.TimeProvider)
+        var state = await new PastRecords(log, shard.Reader, blobs, _options.TimeProvider)
             .DetachAsync(past, _ends, cancellationToken);
         var (bounds, contents, weight) = (new List<PartitionBounds>(), new List<ChunksReplaced>(), 0);
         foreach (var (old, partition) in state.Partitions.Where(item => _source.Has(item.Key.Partition)))

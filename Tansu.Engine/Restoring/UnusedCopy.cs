@@ -17,18 +17,14 @@ internal static class UnusedCopy
 
     /// <summary>Whether a restore has begun to replace the states. It begins with shard 0.</summary>
     public static async Task<bool> IsUnfinishedAsync(
-        IStore store,
-        ClusterObject identity,
-        Published<CatalogState> catalog,
-        StorePatience patience,
-        CancellationToken cancellationToken)
+        IStore store, ClusterObject identity, Published<CatalogState> catalog, CancellationToken cancellationToken)
     {
         if (!Is(identity, catalog.State))
         {
             return false;
         }
 
-        var log = await PastCluster.Of(store, identity, patience).ShardAsync(0, cancellationToken);
+        var log = await PastCluster.Of(store, identity).ShardAsync(0, cancellationToken);
         try
         {
             return (await log.ReadCopiedAsync(catalog.TimeMs, cancellationToken)).IsReplaced;

@@ -125,7 +125,7 @@ internal sealed class RollbackRecovery(
         try
         {
             if (seen.Number == 0
-                || (await log.ReadHeadsAsync(seen.Number - 1, 1, token) is [var head]
+                || (await log.Log.ReadHeadsAsync(seen.Number - 1, 1, token) is [var head]
                     && log.Codec.DecodeEntry(head) is var entry
                     && entry.TimeMs == seen.TimeMs
                     && !entry.CommitId.Contradicts(seen.Id)))

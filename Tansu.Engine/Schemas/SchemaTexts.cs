@@ -25,7 +25,6 @@ internal static class SchemaTexts
         RegistryState state,
         IEventLog source,
         Dictionary<Guid, long> known,
-        StorePatience patience,
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var (portion, length) = (new List<RegistryEvent.SchemaStored>(), 0);
@@ -33,8 +32,7 @@ internal static class SchemaTexts
             .ToLookup(static item => item.Value.Entry, static item => item.Key);
         foreach (var ofEntry in lacking)
         {
-            var stored = await patience.RunAsync(
-                () => SchemaLog.ReadEntryAsync(source, ofEntry.Key, cancellationToken), cancellationToken);
+            var stored = await SchemaLog.ReadEntryAsync(source, ofEntry.Key, cancellationToken);
             foreach (var one in stored.Where(one => ofEntry.Contains(one.schemaGuid)))
             {
                 portion.Add(one);

@@ -265,7 +265,7 @@ public sealed class Promotion(StorePlace place, Actor actor)
             var (log, blobs) = (own.Shards[index], own.Store.FirstBlobs);
             var name = new SegmentNames(log.Log.Name, RandomGuid.Next(), () => log.Latest, place.Clock).Next().Name;
             var reader = new RecordsReader(index, log.Log, blobs, new RecordCache(0), 0);
-            return new PastRecords(log.Log, reader, blobs, StorePatience.None, place.Clock)
+            return new PastRecords(log.Log, reader, blobs, place.Clock)
                 .EndTransactionsAsync(state, ends, name, nowMs, token);
         }
     }

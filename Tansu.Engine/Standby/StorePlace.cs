@@ -22,12 +22,14 @@ public sealed class StorePlace(string url, string? dataUrl, StoreOptions options
     /// <summary>The URL that the operator has confirmed with <c>--store-moved-from</c>; null for none.</summary>
     public string? MovedFrom { get; init; }
 
+    internal StoreOpener Opener => open;
+
     internal TimeProvider Clock => options.TimeProvider;
 
     internal long NowMs => Clock.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>Names another store, which is opened in the same way.</summary>
-    internal StorePlace Beside(string other) => new(other, null, options, open);
+    internal StorePlace Beside(string other, string? otherData = null) => new(other, otherData, options, open);
 
     /// <summary>Opens the stores for writing.</summary>
     internal Task<IStore> OpenAsync(CancellationToken cancellationToken) => OpenAsync(options, cancellationToken);

@@ -11,14 +11,12 @@ namespace Tansu.Log;
 /// <param name="initial">The state before the first entry.</param>
 /// <param name="evolve">Applies the events of an entry.</param>
 /// <param name="logCodec">Reads events and states.</param>
-/// <param name="patience">The time for which reads are tried again while the store fails.</param>
 internal sealed class PastLog<TState, TEvent>(
     IEventLog log,
     Checkpoints checkpoints,
     TState initial,
     Func<TState, IReadOnlyList<TEvent>, EntryContext, TState> evolve,
-    ILogCodec<TState, TEvent> logCodec,
-    StorePatience patience)
+    ILogCodec<TState, TEvent> logCodec)
     where TState : class
 {
     private readonly EntryCodec<TState, TEvent> _codec = new(logCodec, log.Name);
@@ -106,7 +104,7 @@ internal sealed class PastLog<TState, TEvent>(
     {
         try
         {
-            return number > 0 && await ReadHeadsAsync(number - 1, 1, cancellationToken) is { Count: > 0 } heads
+            return number > 0 && await log.ReadHeadsAsync(number - 1, 1, cancellationToken) is { Count: > 0 } heads
                 ? _codec.DecodeEntry(heads[0])
                 : null;
         }
@@ -173,7 +171,7 @@ internal sealed class PastLog<TState, TEvent>(
     {
         try
         {
-            var heads = await ReadHeadsAsync(0, 1, cancellationToken);
+            var heads = await log.ReadHeadsAsync(0, 1, cancellationToken);
             var first = heads.Count > 0 ? _codec.DecodeEntry(heads[0]) : null;
             return (1, first is { Note.IsGap: true } ? first.TimeMs : 0);
         }
@@ -185,11 +183,7 @@ internal sealed class PastLog<TState, TEvent>(
         }
     }
 
-    public Task<Checkpoint[]> ListAsync(CancellationToken cancellationToken) =>
-        patience.RunAsync(() => checkpoints.ListAsync(cancellationToken), cancellationToken);
-
-    public Task<EntryHeads> ReadHeadsAsync(long after, int maxEntries, CancellationToken cancellationToken) =>
-        patience.RunAsync(() => log.ReadHeadsAsync(after, maxEntries, cancellationToken).AsTask(), cancellationToken);
+    public Task<Checkpoint[]> ListAsync(CancellationToken token) => checkpoints.ListAsync(token);
 
     private Published<TState> Apply(Published<TState> before, long number, Entry<TEvent> entry)
     {
@@ -205,7 +199,7 @@ internal sealed class PastLog<TState, TEvent>(
     {
         for (var isEnd = false; !isEnd;)
         {
-            var heads = await ReadHeadsAsync(after, StoredLog.EntriesAtOnce, cancellationToken);
+            var heads = await log.ReadHeadsAsync(after, StoredLog.EntriesAtOnce, cancellationToken);
             isEnd = heads.IsEnd;
             foreach (var head in heads)
             {
@@ -221,8 +215,8 @@ internal sealed class PastLog<TState, TEvent>(
         var saved = timeMs == long.MaxValue ? [] : await ListAsync(cancellationToken);
         foreach (var checkpoint in saved.Where(one => one.TimeMs <= timeMs).Reverse())
         {
-            if (await patience.RunAsync(() => checkpoints.LoadAsync(checkpoint, cancellationToken), cancellationToken)
-                is { } content && Decode(content) is { } state)
+            if (await checkpoints.LoadAsync(checkpoint, cancellationToken) is { } content
+                && Decode(content) is { } state)
             {
                 return state;
             }
@@ -230,9 +224,7 @@ internal sealed class PastLog<TState, TEvent>(
 
         // With the highest limit a store expects a start, and reads the following entries in advance.
         below = Math.Min(below, long.MaxValue - 1);
-        while (await patience.RunAsync(
-            () => log.LoadSnapshotAsync(below, cancellationToken).AsTask(), cancellationToken)
-            is { } snapshot)
+        while (await log.LoadSnapshotAsync(below, cancellationToken) is { } snapshot)
         {
             if (Decode(snapshot.Content) is { } state)
             {

@@ -1,8 +1,10 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
+using Tansu.Adapters.Stores;
 using Tansu.CommandLine;
 using Tansu.Engine.Checking;
+using Tansu.Engine.Standby;
 using Tansu.Tool.Terminal;
 
 namespace Tansu.Tool.Stores;
@@ -23,7 +25,7 @@ internal static class CheckCommand
         var answer = new CommandOutput(output, errors, task.Json);
         var consent = task.OnlyPlansRepair ? Consent.Withheld : task.IsConfirmed ? Consent.Given : Consent.Asked;
         var run = new CheckRun(
-            new(storageEngine, task.DataStoreUrl, answer), task, new(consent, answers, answer, errors), answer);
+            OpenerOf(storageEngine, task.DataStoreUrl, answer), task, new(consent, answers, answer, errors), answer);
         string? problem = null;
         try
         {
@@ -45,6 +47,11 @@ internal static class CheckCommand
         });
         return answer.HasFailed || !run.Findings.All(run.Repaired.Contains) ? 1 : 0;
     }
+
+    /// <summary>Makes the opener of the stores that a check or a drill reads.</summary>
+    internal static OfflineOpener OpenerOf(string url, string? dataUrl, CommandOutput output) => new(
+        new(url, dataUrl, StoreOptions.Default, StoreUrl.OpenAsync),
+        StorePatience.ForCommand(url, dataUrl, output.Notice));
 
     /// <summary>Prints the findings and the verdict.</summary>
     internal static void Show(StoreChecker checker, IReadOnlyList<Finding> findings, CommandOutput answer)

@@ -6,12 +6,12 @@ using Tansu.Tool.Terminal;
 namespace Tansu.Tool.Stores;
 
 /// <summary>Checks a store, restores what other copies have, checks again, and only then discards the rest.</summary>
-internal sealed class CheckRun(CheckTarget target, CheckTask task, Confirmation confirmation, CommandOutput output)
+internal sealed class CheckRun(OfflineOpener stores, CheckTask task, Confirmation confirmation, CommandOutput output)
 {
     /// <summary>A restored log or index page may reveal further damage, once for each level of the index.</summary>
     private const int MaxPasses = 8;
 
-    public StoreChecker Checker { get; private set; } = target.NewChecker();
+    public StoreChecker Checker { get; private set; } = stores.NewChecker(CheckCommand.Progress(output));
 
     /// <summary>The findings of the last check, including those that were repaired afterwards.</summary>
     public IReadOnlyList<Finding> Findings { get; private set; } = [];
@@ -20,14 +20,14 @@ internal sealed class CheckRun(CheckTarget target, CheckTask task, Confirmation 
 
     public async Task RunAsync(CancellationToken token)
     {
-        await RoleNotice.ReportAsync(target.Place.Url, output.Notice, token);
-        if (await target.Stores.FindAsync(token) is { } unlabelled)
+        await RoleNotice.ReportAsync(stores.Place.Url, output.Notice, token);
+        if (await stores.FindAsync(token) is { } unlabelled)
         {
             Findings = [unlabelled];
             CheckCommand.Show(Checker, Findings, output);
             if (WantsRepair() && await AgreesAsync([unlabelled], token))
             {
-                await target.Stores.RepairAsync(token);
+                await stores.RepairAsync(token);
                 NoteDone(unlabelled, isRepaired: true);
             }
         }
@@ -53,9 +53,9 @@ internal sealed class CheckRun(CheckTarget target, CheckTask task, Confirmation 
 
     private async Task CheckAsync(CancellationToken token)
     {
-        Checker = target.NewChecker();
+        Checker = stores.NewChecker(CheckCommand.Progress(output));
         Findings = await Checker.CheckAsync(token);
-        if (!target.Stores.IsKnown)
+        if (!stores.IsKnown)
         {
             // The records may be in a data store, which only the catalog could tell.
             Findings = [.. Findings.Select(static one => one.IsOfObject ? one with { Repair = null } : one)];
@@ -78,12 +78,12 @@ internal sealed class CheckRun(CheckTarget target, CheckTask task, Confirmation 
     /// <summary>Plans and repairs. Returns whether data was restored, so that another check is due.</summary>
     private async Task<bool> RepairAsync(CancellationToken token)
     {
-        await using var repair = new CopyRepair(target.Place, target.Stores, target.Patience)
+        await using var repair = new CopyRepair(stores)
         {
             AcceptsLoss = task.AcceptsLoss,
             OnProgress = HistoryText.Progress(output),
         };
-        var plan = await repair.PlanAsync(Findings, task.CopyUrls.Select(target.Beside), token);
+        var plan = await repair.PlanAsync(Findings, task.CopyUrls.Select(stores.Beside), token);
         Findings = plan;
         var restores = !task.OnlyPlansRepair && plan.Exists(static finding => finding.IsRestored);
         foreach (var finding in plan.Where(finding => !restores && finding.Obstacle is not null)

@@ -83,10 +83,10 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
 
     private CopyRequest MakeRequest(CancellationToken stop)
     {
-        var (clock, trouble) = (TimeProvider.System, new TroubleNotice(output.Notice, TimeProvider.System));
+        var clock = TimeProvider.System;
         var remote = Array.Find(
             [task.SourceUrl, task.SourceDataUrl], url => url is not null && StoreUrl.DirectoryOf(url) is null);
-        var patience = StoreUrl.PatienceWith(remote ?? task.CopyUrl, StorePatience.OfCommand, trouble.Tell, clock);
+        var patience = StorePatience.ForCommand(remote ?? task.CopyUrl, null, output.Notice);
         var checker = new StoreChecker(options => StoreUrl.OpenAsync(task.CopyUrl, options, stop), patience)
         {
             OnProgress = CheckCommand.Progress(output),

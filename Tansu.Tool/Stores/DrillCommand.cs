@@ -12,21 +12,21 @@ internal static class DrillCommand
     public static async Task RunAsync(string url, string? dataUrl, CommandOutput output, CancellationToken stop)
     {
         var watch = Stopwatch.StartNew();
-        var target = new CheckTarget(url, dataUrl, output);
-        var checker = target.NewChecker();
-        var drill = new StandbyDrill(target.Place, target.Stores, checker);
+        var stores = CheckCommand.OpenerOf(url, dataUrl, output);
+        var checker = stores.NewChecker(CheckCommand.Progress(output));
+        var drill = new StandbyDrill(stores, checker);
         RecoveryPoint? point = null;
         IReadOnlyList<Finding> findings = [];
         string? problem;
         try
         {
-            point = await target.Patience.RunAsync(() => drill.OpenAsync(stop), stop);
-            output.Line($"standby         {target.Place.Name}");
+            point = await drill.OpenAsync(stop);
+            output.Line($"standby         {stores.Place.Name}");
             output.Line($"source          {point.Source}");
             output.Line($"recovery point  {HistoryText.Moment(point.MomentMs)}");
             output.Line($"topics          {point.Topics}");
             output.Line($"opened in       {point.OpenTime.TotalSeconds:F1} s");
-            findings = await target.Patience.RunAsync(() => drill.CheckAsync(stop), stop);
+            findings = await drill.CheckAsync(stop);
             CheckCommand.Show(checker, findings, output);
             problem = findings.Any(StandbyDrill.Fails) ? "the standby is corrupt. Run `tansu check --repair`." : null;
         }
@@ -47,7 +47,7 @@ internal static class DrillCommand
         output.Document(json =>
         {
             json.WriteBoolean("passed", problem is null);
-            json.WriteString("standby", target.Place.Name);
+            json.WriteString("standby", stores.Place.Name);
             json.WriteString("source", point?.Source);
             json.WriteNumberOrNull("momentMs", point?.MomentMs);
             json.WriteNumberOrNull("topics", point?.Topics);

@@ -28,14 +28,12 @@ internal static class DumpCommand
         try
         {
             void Notice(string text) => errors.WriteLine($"tansu: {text}");
-            var trouble = new TroubleNotice(Notice, TimeProvider.System);
-            var patience = StoreUrl.PatienceWith(storageEngine, StorePatience.OfCommand, trouble.Tell, TimeProvider.System);
             var options = new StoreOptions { IsReadOnly = true, OnNotice = Notice };
-            var store = await patience.RunAsync(() => StoreUrl.OpenAsync(storageEngine, options, cancellationToken), cancellationToken).ConfigureAwait(false);
-            await using var scope = store.ConfigureAwait(false);
-            await RoleNotice.ReportAsync(storageEngine, Notice, cancellationToken).ConfigureAwait(false);
-            var opened = await patience.RunAsync(() => store.OpenLogAsync(task.Log, cancellationToken).AsTask(), cancellationToken).ConfigureAwait(false);
-            problems = await ShowAsync(new StoredLog(opened, patience), task, output, cancellationToken).ConfigureAwait(false);
+            await using var store = await StorePatience.ForCommand(storageEngine, null, Notice)
+                .OpenAsync(() => StoreUrl.OpenAsync(storageEngine, options, cancellationToken), cancellationToken);
+            await RoleNotice.ReportAsync(storageEngine, Notice, cancellationToken);
+            var log = new StoredLog(await store.OpenLogAsync(task.Log, cancellationToken));
+            problems = await ShowAsync(log, task, output, cancellationToken);
         }
         catch (Exception failure) when (
             failure is StoreException or ArgumentException or IOException)

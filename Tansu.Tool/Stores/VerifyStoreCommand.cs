@@ -33,8 +33,7 @@ internal static class VerifyStoreCommand
         try
         {
             var options = new StoreOptions { OnNotice = errors.WriteLine };
-            var trouble = new TroubleNotice(errors.WriteLine, TimeProvider.System);
-            var patience = StoreUrl.PatienceWith(storageEngine, dataStore, StorePatience.OfCommand, trouble.Tell, TimeProvider.System);
+            var patience = StorePatience.ForCommand(storageEngine, dataStore, errors.WriteLine);
             var store = await patience.RunAsync(() => StoreUrl.OpenAsync(scratch.Url, options, CancellationToken.None), CancellationToken.None)
                 .ConfigureAwait(false);
             await using var scope = store.ConfigureAwait(false);

@@ -106,7 +106,7 @@ let private noteEntries (fields: Fields) (log: IEventLog) =
     task {
         let events = ResizeArray<int64 * string>()
 
-        for entry in StoredLog(log, StorePatience.None).EntriesAsync(0L, none).ToBlockingEnumerable() do
+        for entry in StoredLog(log).EntriesAsync(0L, none).ToBlockingEnumerable() do
             Expect.isNull entry.Problem $"entry {entry.Number} of {log.Name}"
             let! heads = log.ReadHeadsAsync(entry.Number - 1L, 1, none)
             let mutable reader = reader heads[0].Head

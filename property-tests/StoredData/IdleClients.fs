@@ -35,7 +35,7 @@ let private readLog (home: Home) (name: string) =
         let! snapshot = log.LoadSnapshotAsync(Int64.MaxValue, CancellationToken.None)
 
         let entries =
-            StoredLog(log, StorePatience.None).EntriesAsync(0L, CancellationToken.None)
+            StoredLog(log).EntriesAsync(0L, CancellationToken.None)
 
         return {
             SnapshotEntry = if isNull snapshot then 0L else snapshot.Number

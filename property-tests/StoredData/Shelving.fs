@@ -42,7 +42,7 @@ let private upgrade (archive: string) =
         let! home = fresh (kindOf (Path.GetFileNameWithoutExtension archive))
         do! home.Fill archive
         let! store = home.Open StoreOptions.Default
-        let opened = CheckedStore(store, StorePatience.None)
+        let opened = CheckedStore(store)
         let! struct (replica, reader) = opened.OpenShardAsync("shard-0", none)
         let! log = store.OpenLogAsync("shard-0", none)
         let released = replica.Current.State

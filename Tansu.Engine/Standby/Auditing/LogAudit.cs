@@ -148,7 +148,7 @@ internal sealed class LogAudit(IStore store, TrackedStore known, AuditDepth dept
     }
 
     private static async Task<bool> CanReplayAsync(IEventLog log, long after, long end, CancellationToken token) =>
-        await new StoredLog(log, StorePatience.None).EntriesAsync(after + 1, token)
+        await new StoredLog(log).EntriesAsync(after + 1, token)
             .TakeWhile(static entry => entry.Problem is null)
             .AnyAsync(entry => entry.Number == end, token);
 

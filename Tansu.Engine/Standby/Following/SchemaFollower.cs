@@ -17,8 +17,7 @@ internal sealed class SchemaFollower(FollowScope scope)
         Published<RegistryState> known, CancellationToken cancellationToken)
     {
         var entries = SchemaTexts.Shared(Target.Latest.State, known.State).ToDictionary();
-        await foreach (var texts in SchemaTexts.ReadLackingAsync(
-            known.State, Source.Log, entries, StorePatience.None, cancellationToken))
+        await foreach (var texts in SchemaTexts.ReadLackingAsync(known.State, Source.Log, entries, cancellationToken))
         {
             var after = Target.After([.. texts], known.TimeMs) with { Note = CarrierNote };
             await Target.AppendAsync(after, [.. texts], default, cancellationToken);

@@ -91,7 +91,7 @@ internal sealed class TrackedLog<TState, TEvent>(PastLog<TState, TEvent> past) :
         try
         {
             return End.Entry == 0
-                || (await past.ReadHeadsAsync(End.Entry - 1, 1, cancellationToken) is { Count: > 0 } heads
+                || (await Log.ReadHeadsAsync(End.Entry - 1, 1, cancellationToken) is { Count: > 0 } heads
                     && !past.Codec.DecodeEntry(heads[0]).CommitId.Contradicts(Latest.CommitId));
         }
         catch (EntryMissingException)

@@ -18,8 +18,7 @@ internal sealed class TrackedStore
     private TrackedStore(IStore store, string url, ClusterObject identity)
     {
         (Store, Url, Identity) = (store, StoreUrl.ToKeep(url), identity);
-        _past = new(
-            identity, (name, token) => store.OpenLogAsync(name, token).AsTask(), store.FirstBlobs, StorePatience.None);
+        _past = new(identity, store.OpenLogAsync, store.FirstBlobs);
     }
 
     public IStore Store { get; }
@@ -82,9 +81,8 @@ internal sealed class TrackedStore
     /// <exception cref="StoreRefusedException">The store holds no cluster, or is damaged.</exception>
     public static async Task<TrackedStore> ReadAsync(IStore store, string url, CancellationToken cancellationToken)
     {
-        var stored = await store.FindClusterAsync(cancellationToken)
-            ?? throw new StoreRefusedException($"{store.Description} holds no cluster.");
-        var read = await OpenAsync(store, url, ClusterIdentity.Decode(stored, store.Description), cancellationToken);
+        var identity = await ClusterIdentity.ReadAsync(store, cancellationToken);
+        var read = await OpenAsync(store, url, identity, cancellationToken);
         await read.RefreshAsync(read.Catalog, cancellationToken);
         if (read.Catalog.Latest.State.DataStore.TryGet(out var attached))
         {

@@ -11,13 +11,14 @@ namespace Tansu.Engine.Standby;
 /// Repairs the findings of a check from the other store of a pair and from backups. Data is discarded only after every
 /// known copy has been searched for it.
 /// </summary>
-/// <param name="place">The damaged store.</param>
-/// <param name="stores">Opens that store with its data store.</param>
-/// <param name="patience">The time for which requests are retried while a store fails.</param>
-public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePatience patience) : IAsyncDisposable
+/// <remarks>Retries whole steps, since a step would take a <see cref="RetryingStore"/>'s denial for damage.</remarks>
+/// <param name="stores">Opens the corrupt store with its data store.</param>
+public sealed class CopyRepair(OfflineOpener stores) : IAsyncDisposable
 {
     private const long RefillBytes = 64 * 1024 * 1024;
 
+    private readonly StorePlace _place = stores.Place;
+    private readonly StorePatience _patience = stores.Patience;
     private readonly OtherCopies _copies = new();
     private readonly Dictionary<string, (ShardCopy Own, List<ShardCopy> Copies)> _shards = [];
     private IStore? _store;
@@ -39,24 +40,24 @@ public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePat
     public async Task<List<Finding>> PlanAsync(
         IReadOnlyList<Finding> findings, IEnumerable<StorePlace> named, CancellationToken token)
     {
-        await patience.DoAsync(() => ReadOwnAsync(token), token);
+        await _patience.DoAsync(() => ReadOwnAsync(token), token);
         var places = named.Concat(await FindRecordedAsync(token)).DistinctBy(static one => one.Name);
-        foreach (var other in places.Where(other => other.Name != place.Name))
+        foreach (var other in places.Where(other => other.Name != _place.Name))
         {
             await _copies.AddAsync(other, token);
         }
 
-        await patience.DoAsync(() => MatchCopiesAsync(token), token);
+        await _patience.DoAsync(() => MatchCopiesAsync(token), token);
         var planned = new List<Finding>();
         foreach (var ofObject in findings.GroupBy(static finding => (finding.Log, finding.ObjectName)))
         {
             OnProgress?.Invoke($"searching the other copies, {planned.Count} of {findings.Count} findings");
-            var restorable = await patience.RunAsync(() => RestoreObjectAsync([.. ofObject], null, token), token);
+            var restorable = await _patience.RunAsync(() => RestoreObjectAsync([.. ofObject], null, token), token);
             foreach (var finding in ofObject)
             {
                 planned.Add(restorable.Contains(finding)
                     ? Restoring(finding, RepairMethod.RestoreObject, $"object {finding.ObjectName}")
-                    : await patience.RunAsync(() => PlanAsync(finding, token), token));
+                    : await _patience.RunAsync(() => PlanAsync(finding, token), token));
             }
         }
 
@@ -69,24 +70,25 @@ public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePat
         var steps = plan.ToLookup(static finding => finding.Method);
         if (steps.Contains(RepairMethod.RestoreObject))
         {
-            await using var store = await patience.RunAsync(() => stores.OpenAsync(StoreOptions.Default), token);
+            await using var store = await _patience.RunAsync(() => stores.OpenAsync(StoreOptions.Default), token);
             foreach (var ofObject in steps[RepairMethod.RestoreObject].GroupBy(static finding => finding.ObjectName))
             {
-                var done = await patience.RunAsync(() => RestoreObjectAsync([.. ofObject], store.Blobs, token), token);
+                var done = await _patience.RunAsync(() => RestoreObjectAsync([.. ofObject], store.Blobs, token), token);
                 ofObject.ToList().ForEach(finding => onDone(finding, done.Contains(finding)));
             }
         }
 
         if (steps.Contains(RepairMethod.Refill) && _source is var (sourcePlace, source))
         {
-            await patience.DoAsync(() => new LogReset(place, _own!, [_own!.Catalog]).RunAsync(source, token), token);
-            await patience.DoAsync(() => RefillAsync(sourcePlace, token), token);
+            await _patience.DoAsync(() => new LogReset(_place, _own!, [_own!.Catalog]).RunAsync(source, token), token);
+            await _patience.DoAsync(() => RefillAsync(sourcePlace, token), token);
             steps[RepairMethod.Refill].ToList().ForEach(finding => onDone(finding, true));
         }
 
         if (steps.Contains(RepairMethod.Rewrite))
         {
-            await new StoreRepairer(stores.OpenAsync, patience).RepairAsync(steps[RepairMethod.Rewrite], onDone, token);
+            await new StoreRepairer(stores.OpenAsync, _patience)
+                .RepairAsync(steps[RepairMethod.Rewrite], onDone, token);
         }
     }
 
@@ -102,11 +104,11 @@ public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePat
     /// <summary>Does the work of a broker's follower once, and copies the records in entries again.</summary>
     private async Task RefillAsync(StorePlace from, CancellationToken token)
     {
-        var options = new FollowOptions(RefillBytes) { TimeProvider = place.Clock };
-        await using var standby = await place.OpenAsync(token);
+        var options = new FollowOptions(RefillBytes) { TimeProvider = _place.Clock };
+        await using var standby = await _place.OpenAsync(token);
         await StandbySession.CreateAsync(standby, _source!.Value.Store.Identity, options, token);
         await ClusterGuard.CompareAsync(standby, onDamage: null, isReadOnly: false, token);
-        var target = await TrackedStore.ReadAsync(standby, place.Url, token);
+        var target = await TrackedStore.ReadAsync(standby, _place.Url, token);
         await using var open = await from.OpenBothToReadAsync(token);
         var source = await TrackedStore.ReadAsync(open, from.Url, token);
         var follower = new Follower(new(source, target, options), (_, late) => source.RefreshAsync(late));
@@ -125,10 +127,10 @@ public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePat
 
     private async Task ReadOwnAsync(CancellationToken token)
     {
-        _store = _copies.Keep(await stores.OpenAsync(DataStoreCheck.Reading));
+        _store = _copies.Keep(await stores.OpenAsync(StoreOptions.Reading));
         try
         {
-            _own = await TrackedStore.ReadAsync(_store, place.Url, token);
+            _own = await TrackedStore.ReadAsync(_store, _place.Url, token);
             await _own.RefreshAsync(token);
         }
         catch (StoreRefusedException)
@@ -142,7 +144,7 @@ public sealed class CopyRepair(StorePlace place, DataStoreCheck stores, StorePat
         var url = _own?.Catalog.Note is { Role: not StoreRole.Open } note
             ? note.OtherUrl
             : (await PairLocations.SalvageAsync(_store!, token))?.PartnerUrl;
-        return string.IsNullOrEmpty(url) ? [] : [place.Beside(url)];
+        return string.IsNullOrEmpty(url) ? [] : [_place.Beside(url)];
     }
 
     private async Task MatchCopiesAsync(CancellationToken token)

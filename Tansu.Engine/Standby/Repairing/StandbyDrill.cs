@@ -14,10 +14,9 @@ namespace Tansu.Engine.Standby;
 public sealed record RecoveryPoint(string Source, long MomentMs, int Topics, TimeSpan OpenTime);
 
 /// <summary>Proves that a standby would open and serve its records. Writes nothing, and needs no source.</summary>
-/// <param name="place">The standby.</param>
 /// <param name="stores">Opens the standby with its data store.</param>
 /// <param name="checker">Reads the standby's records.</param>
-public sealed class StandbyDrill(StorePlace place, DataStoreCheck stores, StoreChecker checker)
+public sealed class StandbyDrill(OfflineOpener stores, StoreChecker checker)
 {
     /// <summary>A follower may trim a log, or append to a directory, while the drill reads it.</summary>
     private const int Attempts = 5;
@@ -33,7 +32,7 @@ public sealed class StandbyDrill(StorePlace place, DataStoreCheck stores, StoreC
     /// <exception cref="StoreRefusedException">A log is corrupt or incomplete.</exception>
     public async Task<RecoveryPoint> OpenAsync(CancellationToken token)
     {
-        var begun = place.Clock.GetTimestamp();
+        var begun = stores.Place.Clock.GetTimestamp();
         return await stores.FindAsync(token) is { } unlabelled
             ? throw new RestoreException(unlabelled.Problem)
             : await ReadAsync(LoadAsync, token);
@@ -50,7 +49,7 @@ public sealed class StandbyDrill(StorePlace place, DataStoreCheck stores, StoreC
             await Task.WhenAll(own.Shards.Select(shard => AtCutAsync(shard, token)));
             await (own.Schemas is { } schemas ? AtCutAsync(schemas, token) : Task.CompletedTask);
             var topics = (await AtCutAsync(own.Catalog, token)).TopicsById.Count;
-            return new(own.Catalog.Note!.OtherUrl, _cut.CutMs, topics, place.Clock.GetElapsedTime(begun));
+            return new(own.Catalog.Note!.OtherUrl, _cut.CutMs, topics, stores.Place.Clock.GetElapsedTime(begun));
         }
     }
 
@@ -87,8 +86,9 @@ public sealed class StandbyDrill(StorePlace place, DataStoreCheck stores, StoreC
         {
             try
             {
-                await using var store = await stores.OpenAsync(DataStoreCheck.Reading);
-                var own = await TrackedStore.ReadAsync(store, place.Url, token);
+                await using var store = await stores.Patience.OpenAsync(
+                    () => stores.OpenAsync(StoreOptions.Reading), token);
+                var own = await TrackedStore.ReadAsync(store, stores.Place.Url, token);
                 await own.RequireWholeAsync(token);
                 return await work(own);
             }

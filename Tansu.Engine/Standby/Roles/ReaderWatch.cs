@@ -72,8 +72,7 @@ public sealed class ReaderWatch
 
     private async Task<bool> HasSeenEntriesAsync(IStore store, CancellationToken token)
     {
-        if (await store.FindClusterAsync(token) is not { } stored
-            || ClusterIdentity.Decode(stored, store.Description).StoreId != _cluster.Identity.StoreId)
+        if ((await ClusterIdentity.FindAsync(store, token))?.StoreId != _cluster.Identity.StoreId)
         {
             return false;
         }

@@ -129,8 +129,7 @@ internal static class StoreLocator
         StorePlace recorded, StoreFacts own, string probe, CancellationToken token)
     {
         await using var store = await recorded.OpenToReadAsync(token);
-        var stored = await store.FindClusterAsync(token);
-        var identity = stored is null ? null : ClusterIdentity.Decode(stored, store.Description);
+        var identity = await ClusterIdentity.FindAsync(store, token);
         if (identity is null || ClusterIdentity.NameOf(identity) != own.OfCluster || identity.StoreId != own.OwnStoreId)
         {
             return Whereabouts.Moved;

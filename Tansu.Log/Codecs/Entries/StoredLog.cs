@@ -62,8 +62,7 @@ public sealed class StoredSnapshot
 /// Shows the content of a log, without writing anything or computing a state.
 /// </summary>
 /// <param name="log">The log.</param>
-/// <param name="patience">The time for which reads are tried again while the store fails.</param>
-public sealed class StoredLog(IEventLog log, StorePatience patience)
+public sealed class StoredLog(IEventLog log)
 {
     /// <summary>The name of the log with topics and nodes.</summary>
     public const string CatalogName = "catalog";
@@ -82,14 +81,14 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
     {
         if (from <= 0)
         {
-            var known = (await LoadSnapshotAsync(long.MaxValue, cancellationToken).ConfigureAwait(false))?.Number ?? 0;
+            var known = (await log.LoadSnapshotAsync(long.MaxValue, cancellationToken))?.Number ?? 0;
             from = await OldestAsync(known, cancellationToken).ConfigureAwait(false);
         }
 
         var after = from - 1;
         while (true)
         {
-            var heads = await ReadHeadsAsync(after, EntriesAtOnce, cancellationToken).ConfigureAwait(false);
+            var heads = await log.ReadHeadsAsync(after, EntriesAtOnce, cancellationToken).ConfigureAwait(false);
             foreach (var head in heads)
             {
                 yield return Decode(head);
@@ -108,7 +107,7 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
     {
         // With the highest limit a store expects a start, and reads the following entries in advance.
         var below = long.MaxValue - 1;
-        while (await LoadSnapshotAsync(below, cancellationToken).ConfigureAwait(false) is { } snapshot)
+        while (await log.LoadSnapshotAsync(below, cancellationToken).ConfigureAwait(false) is { } snapshot)
         {
             yield return Decode(snapshot);
             below = snapshot.Number;
@@ -119,7 +118,7 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
     /// <exception cref="EntryMissingException">The first entry is not there.</exception>
     public async Task<IEnumerable<StoredEntry>> ReadAsync(long from, int maxEntries, CancellationToken cancellationToken)
     {
-        var heads = await ReadHeadsAsync(from - 1, maxEntries, cancellationToken);
+        var heads = await log.ReadHeadsAsync(from - 1, maxEntries, cancellationToken);
         return heads.Count > 0 ? heads.Select(head => Decode(head)) : throw new EntryMissingException(log.Name, from);
     }
 
@@ -150,7 +149,7 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
     {
         try
         {
-            await ReadHeadsAsync(number - 1, 1, cancellationToken).ConfigureAwait(false);
+            await log.ReadHeadsAsync(number - 1, 1, cancellationToken).ConfigureAwait(false);
             return true;
         }
         catch (EntryMissingException)
@@ -158,12 +157,6 @@ public sealed class StoredLog(IEventLog log, StorePatience patience)
             return false;
         }
     }
-
-    private Task<EntryHeads> ReadHeadsAsync(long after, int maxEntries, CancellationToken cancellationToken) =>
-        patience.RunAsync(() => log.ReadHeadsAsync(after, maxEntries, cancellationToken).AsTask(), cancellationToken);
-
-    private Task<Snapshot?> LoadSnapshotAsync(long below, CancellationToken cancellationToken) =>
-        patience.RunAsync(() => log.LoadSnapshotAsync(below, cancellationToken).AsTask(), cancellationToken);
 
     private StoredEntry Decode(EntryHead head)
     {

@@ -2,7 +2,7 @@ using System.ComponentModel;
 using Tansu.Adapters.Stores;
 using Tansu.Client;
 using Tansu.CommandLine;
-using Tansu.Engine.Checking;
+using Tansu.Engine.Standby;
 using Tansu.Tool.Terminal;
 
 namespace Tansu.Tool.Stores;
@@ -16,13 +16,8 @@ internal sealed class TrialCommand(TrialTask task, CommandOutput output, string 
 
     private readonly TrialReport _report = new(output, version);
     private readonly List<ScratchPlace> _used = [];
-
-    private readonly StorePatience _patience = StoreUrl.PatienceWith(
-        task.TriedUrl,
-        task.TriedDataUrl,
-        StorePatience.OfCommand,
-        new TroubleNotice(output.Notice, TimeProvider.System).Tell,
-        TimeProvider.System);
+    private readonly StorePatience _patience =
+        StorePatience.ForCommand(task.TriedUrl, task.TriedDataUrl, output.Notice);
 
     /// <summary>Returns the exit code: 0 if the store has passed, and nothing is left in it.</summary>
     public async Task<int> RunAsync(CancellationToken stop)
@@ -90,13 +85,11 @@ internal sealed class TrialCommand(TrialTask task, CommandOutput output, string 
     {
         stop.ThrowIfCancellationRequested();
         _report.Progress("checking the store for corruption");
-        var stores = new DataStoreCheck(
-            options => OpenAsync(place, options, stop),
-            data is null ? null : options => OpenAsync(data, options with { MayBeEmpty = true }, stop),
-            _patience);
+        var stores = new OfflineOpener(
+            new(place.Url, data?.Url, StoreOptions.Default, (url, how, _) => OpenAsync(url, how, stop)), _patience);
         var findings = await stores.FindAsync(stop) is { } unlabelled
             ? [unlabelled]
-            : await new StoreChecker(stores.OpenAsync, _patience).CheckAsync(stop);
+            : await stores.NewChecker(onProgress: null).CheckAsync(stop);
         _report.Faults.AddRange(findings.Select(static finding => finding.Problem).Distinct().Take(MaxFindings));
     }
 
@@ -144,14 +137,14 @@ internal sealed class TrialCommand(TrialTask task, CommandOutput output, string 
         }
 
         var options = new StoreOptions { OnNotice = output.Notice };
-        var store = await _patience.RunAsync(() => OpenAsync(place, options, stop), stop);
+        var store = await _patience.RunAsync(() => OpenAsync(place.Url, options, stop), stop);
         _used.Add(place);
         return store;
     }
 
-    private async Task<IStore> OpenAsync(ScratchPlace place, StoreOptions options, CancellationToken stop)
+    private async Task<IStore> OpenAsync(string url, StoreOptions options, CancellationToken stop)
     {
-        var store = await StoreUrl.OpenAsync(place.Url, options, stop);
+        var store = await StoreUrl.OpenAsync(url, options, stop);
         if (store.Requests is not null)
         {
             _report.Opened.Add(store);

@@ -293,7 +293,7 @@ let private repaired = [
 
     withBackup false "a later entry that is no restore, as a repair of 0.2.0 wrote it, locks no backup" (fun world ->
         let store = wait (world.Open.Invoke(world.Url "backup", StoreOptions.Default, none))
-        let opened = new CheckedStore(store, StorePatience.None)
+        let opened = new CheckedStore(store)
         let struct (shard, _) = wait (opened.OpenShardAsync("shard-0", none))
         let key = (Seq.head shard.Current.State.Partitions).Key
         let command = DeleteRecords [| { Partition = key; BeforeOffset = 2L } |]

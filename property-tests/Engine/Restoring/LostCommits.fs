@@ -22,7 +22,7 @@ let private logOf world store name =
 let private entriesOf (log: IEventLog) =
     List.ofSeq (
         Threading.Tasks.TaskAsyncEnumerableExtensions.ToBlockingEnumerable(
-            StoredLog(log, StorePatience.None).EntriesAsync(0L, none)
+            StoredLog(log).EntriesAsync(0L, none)
         )
     )
 

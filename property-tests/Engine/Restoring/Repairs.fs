@@ -13,11 +13,11 @@ open Tansu.PropertyTests.Restoring.World
 open Tansu.PropertyTests.Restoring.Backups
 
 let private storesOf (world: World) name =
-    DataStoreCheck((fun options -> world.Open.Invoke(world.Url name, options, none)), null, StorePatience.None)
+    OfflineOpener(world.Place name, StorePatience.None)
 
 /// Repairs as `tansu check --repair` does, and returns the last plan.
 let rec repair (world: World) name (copies: string list) : Finding list =
-    let work = new CopyRepair(world.Place name, storesOf world name, StorePatience.None)
+    let work = new CopyRepair(storesOf world name)
 
     let plan =
         List.ofSeq (wait (work.PlanAsync(check world name, List.map world.Place copies, none)))
@@ -30,8 +30,7 @@ let rec repair (world: World) name (copies: string list) : Finding list =
 
 let private drill (world: World) name =
     let stores = storesOf world name
-    let checker = StoreChecker((fun how -> stores.OpenAsync how), StorePatience.None)
-    let drill = StandbyDrill(world.Place name, stores, checker)
+    let drill = StandbyDrill(stores, stores.NewChecker null)
     wait (drill.OpenAsync none), wait (drill.CheckAsync none)
 
 let private produce (numbers: int list) (broker: Broker) =

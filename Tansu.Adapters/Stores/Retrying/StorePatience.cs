@@ -7,8 +7,8 @@ namespace Tansu.Adapters.Stores;
 /// long.
 /// </summary>
 /// <remarks>
-/// Starts and commands use this class, because they have no retry loop of their own. Several steps may run at the same
-/// time.
+/// Commands open their stores with <see cref="OpenAsync"/>, which retries each request. Starts and writes of several
+/// requests retry whole steps. Several steps may run at the same time.
 /// </remarks>
 /// <param name="limit">How long a step may keep failing.</param>
 /// <param name="onTrouble">
@@ -31,6 +31,15 @@ public sealed class StorePatience(TimeSpan limit, Action<string>? onTrouble, Tim
 
     /// <summary>How long a step may keep failing.</summary>
     public TimeSpan Limit => limit;
+
+    /// <summary>Returns the patience of a command, as <see cref="StoreUrl.PatienceWith"/> chooses it.</summary>
+    public static StorePatience ForCommand(string url, string? dataUrl, Action<string> onNotice) =>
+        StoreUrl.PatienceWith(
+            url, dataUrl, OfCommand, new TroubleNotice(onNotice, TimeProvider.System).Tell, TimeProvider.System);
+
+    /// <summary>Opens a store as a <see cref="RetryingStore"/>. Fails as <see cref="RunAsync"/> does.</summary>
+    public async Task<IStore> OpenAsync(Func<Task<IStore>> open, CancellationToken cancellationToken) =>
+        new RetryingStore(await RunAsync(open, cancellationToken), this);
 
     /// <summary>Runs a step until it succeeds.</summary>
     /// <param name="step">The step. Must be safe to repeat, because a failed step may have taken effect.</param>
@@ -57,9 +66,10 @@ public sealed class StorePatience(TimeSpan limit, Action<string>? onTrouble, Tim
 
                 if (timeProvider.GetElapsedTime(begun) >= limit)
                 {
-                    throw new StoreUnavailableException(
-                        $"{reason}. Still failing after {Text(limit)}: try again when the store is "
-                        + "available.", failure);
+                    // A request within the step may have added the advice already.
+                    var advice = $". Still failing after {Text(limit)}: try again when the store is available";
+                    var hasAdvice = reason.EndsWith(advice, StringComparison.Ordinal);
+                    throw new StoreUnavailableException(hasAdvice ? $"{reason}." : $"{reason}{advice}.", failure);
                 }
 
                 onTrouble?.Invoke($"{reason}; retrying for up to {Text(limit)}");
@@ -77,6 +87,14 @@ public sealed class StorePatience(TimeSpan limit, Action<string>? onTrouble, Tim
             return true;
         },
         cancellationToken);
+
+    /// <summary>Sends one request until it succeeds.</summary>
+    internal ValueTask<T> SendAsync<T>(Func<ValueTask<T>> request, CancellationToken cancellationToken) =>
+        new(RunAsync(() => request().AsTask(), cancellationToken));
+
+    /// <summary>Sends one request without a result until it succeeds.</summary>
+    internal ValueTask SendAsync(Func<ValueTask> request, CancellationToken cancellationToken) =>
+        new(DoAsync(() => request().AsTask(), cancellationToken));
 
     private static string Text(TimeSpan time) => time.TotalMinutes >= 1 ? $"{time.TotalMinutes:0.#} min" : $"{time.TotalSeconds:0.#} s";
 }

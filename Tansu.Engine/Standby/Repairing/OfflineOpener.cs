@@ -1,42 +1,48 @@
 using Tansu.Adapters.Stores;
 using Tansu.Codec.Storage;
 using Tansu.Domain;
+using Tansu.Engine.Checking;
 using Tansu.Engine.Restoring;
 
-namespace Tansu.Engine.Checking;
+namespace Tansu.Engine.Standby;
 
 /// <summary>
-/// Opens a cluster's stores for a check or a repair. With a wrong or missing data store every segment would seem lost,
-/// so the catalog is asked first.
+/// Opens a cluster's stores for a check, a repair or a drill. With a wrong or missing data store every segment would
+/// seem lost, so the metadata log is read first.
 /// </summary>
-/// <param name="openFirstAsync">Opens the store of the logs.</param>
-/// <param name="openDataAsync">Opens the data store; null if none is given.</param>
-/// <param name="patience">The time for which requests are tried again while a store fails.</param>
-public sealed class DataStoreCheck(
-    Func<StoreOptions, Task<IStore>> openFirstAsync, Func<StoreOptions, Task<IStore>>? openDataAsync, StorePatience patience)
+/// <param name="given">The stores that the operator has specified.</param>
+/// <param name="patience">The time for which requests are retried while a store is unavailable.</param>
+public sealed class OfflineOpener(StorePlace given, StorePatience patience)
 {
-    internal static readonly StoreOptions Reading =
-        new() { IsReadOnly = true, IsBesideBroker = true, OnDamage = static _ => { } };
-
     private ClusterObject _identity = new();
     private DataStore? _attached;
 
-    /// <summary>Whether the catalog could be read. If not, no records may be given up.</summary>
+    /// <summary>Whether the metadata log could be read. If not, no records may be discarded.</summary>
     public bool IsKnown { get; private set; }
 
-    /// <summary>Whether the catalog names a data store.</summary>
-    public bool IsAttached => _attached is not null;
+    /// <summary>The log store, with the data store if the metadata log records one.</summary>
+    public StorePlace Place => _attached is null ? given.Beside(given.Url) : given;
 
-    /// <summary>Compares the given data store with the catalog. Call this before <see cref="OpenAsync"/>.</summary>
+    internal StorePatience Patience => patience;
+
+    /// <summary>Locates another copy. A data store that this cluster does not use may belong to it.</summary>
+    public StorePlace Beside(string other) => given.Beside(other, _attached is null ? given.DataUrl : null);
+
+    /// <summary>Makes a checker of these stores, with its <see cref="StoreChecker.OnProgress"/>.</summary>
+    public StoreChecker NewChecker(Action<string, long, long>? onProgress) =>
+        new(OpenAsync, patience) { OnProgress = onProgress };
+
+    /// <summary>Compares the given data store with the metadata log. Call this before any check or repair.</summary>
     /// <returns>The finding if the data store has no label, so that nothing else can be checked; else null.</returns>
     /// <exception cref="StoreRefusedException">The data store is wrong, or not given.</exception>
     public async Task<Finding?> FindAsync(CancellationToken cancellationToken)
     {
-        await using (var opened = new CheckedStore(await patience.RunAsync(() => openFirstAsync(Reading), cancellationToken), patience))
+        var store = await patience.OpenAsync(() => OpenLogStoreAsync(StoreOptions.Reading), cancellationToken);
+        await using (var opened = new CheckedStore(store))
         {
             try
             {
-                _identity = await opened.ReadIdentityAsync(cancellationToken);
+                _identity = await ClusterIdentity.ReadAsync(store, cancellationToken);
                 var named = (await opened.OpenCatalogAsync(cancellationToken)).Current.State.DataStore;
                 (_attached, IsKnown) = (named.IsSome ? named.Value : null, true);
             }
@@ -51,9 +57,9 @@ public sealed class DataStoreCheck(
             return null;
         }
 
-        await using var data = openDataAsync is null
+        await using var data = given.DataUrl is null
             ? throw DataStoreConnection.NotGiven(_attached.DataStorePlace)
-            : Connect(Reading);
+            : Connect(StoreOptions.Reading);
         if (await patience.RunAsync(() => data.IsUnlabelledAsync(cancellationToken), cancellationToken))
         {
             return new Finding(null, $"the data store {data.Description} is empty, or has lost its label")
@@ -75,10 +81,10 @@ public sealed class DataStoreCheck(
         await patience.DoAsync(() => data.AdoptAsync(cancellationToken), cancellationToken);
     }
 
-    /// <summary>Opens the first store, together with the cluster's data store or its parent, if it has one.</summary>
-    public async Task<IStore> OpenAsync(StoreOptions options)
+    /// <summary>Opens the log store, together with the cluster's data store or its parent, if it has one.</summary>
+    internal async Task<IStore> OpenAsync(StoreOptions options)
     {
-        var first = await openFirstAsync(options);
+        var first = await OpenLogStoreAsync(options);
         try
         {
             if (_attached is not null)
@@ -97,9 +103,12 @@ public sealed class DataStoreCheck(
         }
     }
 
+    private Task<IStore> OpenLogStoreAsync(StoreOptions options) => given.Opener(given.Url, options, default);
+
     private DataStoreConnection Connect(StoreOptions options)
     {
-        var data = new DataStoreConnection(_ => openDataAsync!(options), TimeProvider.System);
+        var data = new DataStoreConnection(
+            _ => DataStoreConnection.OpenAsync(given.DataUrl!, options, default, given.Opener), TimeProvider.System);
         data.Expect(ClusterIdentity.NameOf(_identity), (_attached!.DataStoreId, _attached.DataStorePlace));
         return data;
     }

@@ -1,0 +1,51 @@
+using System.Buffers;
+using System.Runtime.CompilerServices;
+
+namespace Tansu.Adapters.Stores;
+
+/// <summary>The objects of a <see cref="RetryingStore"/>.</summary>
+internal sealed class RetryingBlobs(IBlobStore inner, StorePatience patience) : IBlobStore
+{
+    public ValueTask PutAsync(string name, ReadOnlySequence<byte> content, CancellationToken token) =>
+        patience.SendAsync(() => inner.PutAsync(name, content, token), token);
+
+    public ValueTask ReadAsync(string name, long position, Memory<byte> destination, CancellationToken token) =>
+        patience.SendAsync(() => inner.ReadAsync(name, position, destination, token), token);
+
+    public ValueTask DeleteAsync(IReadOnlyList<string> names, CancellationToken token) =>
+        patience.SendAsync(() => inner.DeleteAsync(names, token), token);
+
+    /// <summary>Restarts a failed listing after its last name. Names are ordered only within one folder.</summary>
+    public async IAsyncEnumerable<BlobInfo> ListAsync(string prefix, [EnumeratorCancellation] CancellationToken token)
+    {
+        var listing = inner.ListAsync(prefix, token).GetAsyncEnumerator(token);
+        string? last = null;
+        try
+        {
+            while (await patience.RunAsync(MoveNextAsync, token))
+            {
+                last = listing.Current.Name;
+                yield return listing.Current;
+            }
+        }
+        finally
+        {
+            await listing.DisposeAsync();
+        }
+
+        async Task<bool> MoveNextAsync()
+        {
+            try
+            {
+                return await listing.MoveNextAsync();
+            }
+            catch (StoreUnavailableException)
+            {
+                await listing.DisposeAsync();
+                listing = inner.ListAsync(prefix, token)
+                    .SkipWhile(found => string.CompareOrdinal(found.Name, last) <= 0).GetAsyncEnumerator(token);
+                throw;
+            }
+        }
+    }
+}
