@@ -202,7 +202,7 @@ internal sealed class ProduceHandler(
         {
             // The broker gave up an earlier command of this connection, so a later idempotent batch could count as its
             // producer's first. On a new connection the client sends both again, in order.
-            throw new KafkaFormatException(
+            throw new CloseConnectionException(
                 "an earlier produce request was abandoned, so the client must reconnect and retry",
                 context.Connection.Commands.Reason);
         }
@@ -299,7 +299,7 @@ internal sealed class ProduceHandler(
         // With acks=0 no reply can carry the error. A closed connection makes the client look for the change, as with
         // Kafka.
         return FirstError(response) is { } error
-            ? throw new KafkaFormatException($"a produce request with acks=0 failed with {error}")
+            ? throw new CloseConnectionException($"a produce request with acks=0 failed with {error}")
             : null;
     }
 

@@ -98,7 +98,7 @@ internal sealed class HttpSlot(IPAddress address, TimeProvider clock)
     }
 
     /// <summary>Waits for one of a user's places.</summary>
-    /// <exception cref="KafkaFormatException">The slot was evicted. The message is for the client.</exception>
+    /// <exception cref="CloseConnectionException">The slot was evicted. The message is for the client.</exception>
     public async Task<IDisposable> EnterAsync(
         HttpWait wait, FairPlaces places, string user, CancellationToken cancellationToken)
     {
@@ -111,7 +111,7 @@ internal sealed class HttpSlot(IPAddress address, TimeProvider clock)
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new KafkaFormatException(wait == HttpWait.Login
+            throw new CloseConnectionException(wait == HttpWait.Login
                 ? "Too many logins have failed lately. Try again."
                 : $"The port is full, and {Holder} has the most requests waiting. Send fewer at a time.");
         }

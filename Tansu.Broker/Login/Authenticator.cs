@@ -98,7 +98,7 @@ internal sealed class Authenticator : IDisposable
     public long ExpiredCount => Interlocked.Read(ref _expiredCount);
 
     /// <summary>Checks that a connection may send a request of this API now.</summary>
-    /// <exception cref="KafkaFormatException">The client has to log in first.</exception>
+    /// <exception cref="CloseConnectionException">The client has to log in first.</exception>
     public void Require(ClientLogin login, Handler handler)
     {
         if (handler.ApiKey is ApiKeys.ApiVersions or ApiKeys.SaslHandshake or ApiKeys.SaslAuthenticate)
@@ -108,7 +108,7 @@ internal sealed class Authenticator : IDisposable
 
         if (!login.IsDone || login.Exchange is not null)
         {
-            throw new KafkaFormatException(
+            throw new CloseConnectionException(
                 $"{handler.Name} was sent before SASL authentication, which this listener requires (clients: "
                 + "security.protocol=SASL_SSL or SASL_PLAINTEXT)");
         }
@@ -117,7 +117,7 @@ internal sealed class Authenticator : IDisposable
         if (login.EndsAt is { } end && _timeProvider.GetTimestamp() > end)
         {
             Interlocked.Increment(ref _expiredCount);
-            throw new KafkaFormatException("the session expired and the client did not re-authenticate");
+            throw new CloseConnectionException("the session expired and the client did not re-authenticate");
         }
     }
 
@@ -170,13 +170,13 @@ internal sealed class Authenticator : IDisposable
     }
 
     /// <summary>Goes on with a login whose client sends bytes without a request around them.</summary>
-    /// <exception cref="KafkaFormatException">The login has failed: the client gets no answer, as in Kafka.</exception>
+    /// <exception cref="CloseConnectionException">The login has failed. As in Kafka, no response is sent.</exception>
     public async ValueTask<Reply?> AnswerTokenAsync(ConnectionInfo connection, ReadOnlyMemory<byte> message, CancellationToken cancellationToken)
     {
         var (step, _) = await AnswerAsync(connection, message, cancellationToken);
         if (step.Problem is not null)
         {
-            throw new KafkaFormatException("authentication failed");
+            throw new CloseConnectionException("authentication failed");
         }
 
         var writer = new KafkaWriter();
@@ -189,7 +189,7 @@ internal sealed class Authenticator : IDisposable
     /// only failures count.
     /// </summary>
     /// <returns>The client's principal; null if the user or the password is wrong.</returns>
-    /// <exception cref="KafkaFormatException">Too many logins are waiting.</exception>
+    /// <exception cref="CloseConnectionException">Too many logins are waiting.</exception>
     public async ValueTask<string?> CheckAsync(
         IPEndPoint client, HttpSlot slot, string user, string password, CancellationToken cancellationToken)
     {

@@ -43,7 +43,7 @@ internal sealed class PasswordChecks(int places, int maxWaiting = PasswordChecks
     private int _waiting;
 
     /// <summary>Checks whether keys were derived from this password.</summary>
-    /// <exception cref="KafkaFormatException">Too many checks are waiting. The client then loses its connection and
+    /// <exception cref="CloseConnectionException">Too many checks are waiting. The client then loses its connection and
     /// tries again, whereas it would take a refusal for final.</exception>
     public async ValueTask<PasswordVerdict> CheckAsync(
         string user, ScramMechanism mechanism, ScramKeys keys, string password, CancellationToken cancellationToken)
@@ -60,7 +60,7 @@ internal sealed class PasswordChecks(int places, int maxWaiting = PasswordChecks
         {
             if (Interlocked.Increment(ref _waiting) > (_places.Has(user) ? maxWaiting : 2 * maxWaiting))
             {
-                throw new KafkaFormatException("too many concurrent PLAIN authentications");
+                throw new CloseConnectionException("too many concurrent PLAIN authentications");
             }
 
             using var place = await _places.EnterAsync(user, cancellationToken).ConfigureAwait(false);

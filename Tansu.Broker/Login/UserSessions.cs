@@ -44,12 +44,12 @@ internal sealed class UserSessions(
     }
 
     /// <summary>Refuses a request at once, without waiting for the next look.</summary>
-    /// <exception cref="KafkaFormatException">The connection's user was deleted.</exception>
+    /// <exception cref="CloseConnectionException">The connection's user was deleted.</exception>
     public void RequireUser(ClientLogin login)
     {
         if (FindCause(login) is { } cause)
         {
-            throw new KafkaFormatException(cause);
+            throw new CloseConnectionException(cause);
         }
     }
 

@@ -21,7 +21,7 @@ internal sealed class BatchOrder
     private bool _hasUnknownGap;
 
     /// <summary>Notes the batches of a request before its handler sees them.</summary>
-    /// <exception cref="Codec.KafkaFormatException">Too many batches are missing, so the connection closes.</exception>
+    /// <exception cref="Codec.CloseConnectionException">Too many batches are missing.</exception>
     public void Arrive(ProduceRequest request)
     {
         if (!IsTracked(request))
@@ -33,7 +33,7 @@ internal sealed class BatchOrder
         {
             if (_untracked > 0)
             {
-                throw new Codec.KafkaFormatException(
+                throw new Codec.CloseConnectionException(
                     $"batches for more than {MaxGaps} partitions were rejected, so the client must reconnect");
             }
 

@@ -59,8 +59,8 @@ public interface IRequestProcessor
     /// Cancelled when the client no longer waits for the reply. Work that has begun may be finished.
     /// </param>
     /// <returns>The reply, which the caller disposes; null if the request gets none.</returns>
-    /// <exception cref="KafkaFormatException">
-    /// The request is malformed, and the broker closes the connection.
+    /// <exception cref="CloseConnectionException">
+    /// The request is malformed or rejected, and the broker closes the connection.
     /// </exception>
     ValueTask<Reply?> ProcessAsync(ConnectionInfo connection, FrameBuffer frame, CancellationToken cancellationToken);
 }

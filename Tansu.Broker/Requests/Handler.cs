@@ -138,8 +138,7 @@ internal abstract class Handler<TRequest, TResponse> : Handler
     /// <param name="context">The version, the client and the connection.</param>
     /// <param name="request">The request. Its bytes and records are valid until the reply has been sent.</param>
     /// <returns>The response; null if the client asked for none, or to drop the request and disconnect.</returns>
-    /// <exception cref="KafkaFormatException">The request is malformed and its API has no error code for that: the
-    /// connection is closed.</exception>
+    /// <exception cref="CloseConnectionException">The API has no error code for the failure.</exception>
     public abstract ValueTask<TResponse?> HandleAsync(RequestContext context, TRequest request);
 
     internal sealed override bool IsFlexible(short version) => version >= TRequest.FirstFlexibleVersion;

@@ -7,7 +7,7 @@ namespace Tansu.Broker.Requests;
 internal interface ILoginGate
 {
     /// <summary>Lets a request pass if the state of the connection's login allows its API.</summary>
-    /// <exception cref="KafkaFormatException">The API is not allowed now: the connection is closed.</exception>
+    /// <exception cref="CloseConnectionException">The API is not allowed now: the connection is closed.</exception>
     void Require(ClientLogin login, Handler handler);
 
     /// <summary>Closes a connection that has authenticated before a switch, once its user is deleted.</summary>

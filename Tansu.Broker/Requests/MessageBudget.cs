@@ -73,7 +73,7 @@ internal sealed class MessageBudget(long limitBytes)
     };
 
     /// <summary>Waits for the memory of a response.</summary>
-    /// <exception cref="KafkaFormatException">The response is above the limit.</exception>
+    /// <exception cref="CloseConnectionException">The response is above the limit.</exception>
     public ValueTask<HeldMemory> HoldResponseAsync(long bytes, CancellationToken cancellationToken) => bytes > limitBytes
         ? throw Refusal("the response to its request")
         : HeldMemory.TakeAsync(_responses, bytes, cancellationToken);
@@ -84,7 +84,7 @@ internal sealed class MessageBudget(long limitBytes)
     /// </summary>
     /// <param name="context">The request.</param>
     /// <param name="partBytes">The memory of each part. Counting ends at the limit, and so takes bounded time.</param>
-    /// <exception cref="KafkaFormatException">The response is above the limit.</exception>
+    /// <exception cref="CloseConnectionException">The response is above the limit.</exception>
     public async ValueTask HoldResponseAsync(RequestContext context, IEnumerable<long> partBytes)
     {
         long bytes = 0;
@@ -119,7 +119,7 @@ internal sealed class MessageBudget(long limitBytes)
     }
 
     /// <summary>Refuses a response whose archived parts have grown to this size.</summary>
-    /// <exception cref="KafkaFormatException">The response is above the limit.</exception>
+    /// <exception cref="CloseConnectionException">The response is above the limit.</exception>
     public void CheckResponse(long bytes)
     {
         if (bytes > limitBytes)
@@ -129,7 +129,7 @@ internal sealed class MessageBudget(long limitBytes)
     }
 
     /// <summary>Refuses a member's metadata or assignments if their copies would take too much memory.</summary>
-    /// <exception cref="KafkaFormatException">The request is too long.</exception>
+    /// <exception cref="CloseConnectionException">The request is too long.</exception>
     public void CheckGroupData(RequestContext context)
     {
         if ((long)context.Length * GroupDataCopies > limitBytes)
@@ -139,6 +139,6 @@ internal sealed class MessageBudget(long limitBytes)
     }
 
     /// <summary>The exception that closes the connection of a message above the limit.</summary>
-    public KafkaFormatException Refusal(string subject) => new(
+    public CloseConnectionException Refusal(string subject) => new(
         $"{subject} needs more than {limitBytes >> 20} MiB of memory; ask for less at a time, or start the broker with a larger --memory-limit");
 }

@@ -121,7 +121,7 @@ internal sealed class RequestDispatcher(ApiTable apis, ILogger log) : IRequestPr
 
     private ILoginGate Logins => apis.TryFind(ApiKeys.SaslAuthenticate, out var handler) && handler is ILoginGate gate
         ? gate
-        : throw new KafkaFormatException("a login is required, but none is possible");
+        : throw new CloseConnectionException("a login is required, but none is possible");
 
     private Handler Find(short apiKey, short version)
     {

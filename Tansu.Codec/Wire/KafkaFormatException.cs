@@ -8,4 +8,4 @@ namespace Tansu.Codec;
 /// <param name="message">The fault and its position.</param>
 /// <param name="innerException">The cause.</param>
 public sealed class KafkaFormatException(string message, Exception? innerException = null)
-    : Exception(message, innerException);
+    : CloseConnectionException(message, innerException);

@@ -98,7 +98,7 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
             {
                 await request.EnterAsync(_scrapes, cancellationToken);
             }
-            catch (KafkaFormatException busy)
+            catch (CloseConnectionException busy)
             {
                 return Refuse(isBusy: true, busy.Message);
             }

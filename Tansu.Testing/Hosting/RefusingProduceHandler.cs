@@ -33,7 +33,7 @@ internal sealed class RefusingProduceHandler(Handler<ProduceRequest, ProduceResp
         if (request.Acks == 0)
         {
             // No reply can carry the error, so close the connection, as Kafka does.
-            throw new KafkaFormatException(Reason);
+            throw new CloseConnectionException(Reason);
         }
 
         return new(new ProduceResponse

@@ -46,7 +46,7 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
         {
             user = await SenderOfAsync(broker.Logins, request, cancellationToken);
         }
-        catch (KafkaFormatException busy)
+        catch (CloseConnectionException busy)
         {
             return new HttpAnswer("503 Service Unavailable", $"{busy.Message}\n");
         }
@@ -67,7 +67,7 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
     /// Finds the sender of a request by a password (RFC 7617), a token (RFC 6750), or else the client's certificate.
     /// </summary>
     /// <returns>The user; null if the request has none of these, or a wrong one.</returns>
-    /// <exception cref="KafkaFormatException">Too many passwords wait for their check.</exception>
+    /// <exception cref="CloseConnectionException">Too many passwords wait for their check.</exception>
     public static async ValueTask<HttpUser?> SenderOfAsync(
         Authenticator logins, HttpRequest request, CancellationToken cancellationToken)
     {

@@ -82,7 +82,7 @@ internal sealed class HttpRequest
     public void Identify(string? principal) => Slot.Identify(principal == ConnectionInfo.Anonymous ? null : principal);
 
     /// <summary>Waits for a place, unless the request has one, and keeps it until the response has been sent.</summary>
-    /// <exception cref="Codec.KafkaFormatException">The port is full, and has evicted the request.</exception>
+    /// <exception cref="Codec.CloseConnectionException">The port is full, and has evicted the request.</exception>
     public async Task EnterAsync(FairPlaces places, CancellationToken cancellationToken)
     {
         if (!Slot.IsAdmitted)

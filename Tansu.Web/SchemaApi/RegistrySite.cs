@@ -41,7 +41,7 @@ internal sealed class RegistrySite(Func<RegistryBackend?> backendOf, BrokerOptio
         {
             return await AskAsync(request, cancellationToken);
         }
-        catch (KafkaFormatException busy)
+        catch (CloseConnectionException busy)
         {
             return Refuse(isBusy: true, busy.Message);
         }

@@ -62,7 +62,7 @@ internal sealed class LakeCatalogSite(
         {
             return await AskAsync(request, cancellationToken);
         }
-        catch (Exception failure) when (failure is KafkaFormatException or LakeException)
+        catch (Exception failure) when (failure is CloseConnectionException or LakeException)
         {
             return Error(503, "ServiceUnavailableException", failure.Message);
         }

@@ -194,7 +194,7 @@ internal sealed class ConsoleAccess(
             return await logins.CheckAsync(request.Client, request.Slot, user, password, cancellationToken)
                 ?? throw new ConsoleException(Unauthorized, "invalid username or password");
         }
-        catch (KafkaFormatException busy)
+        catch (CloseConnectionException busy)
         {
             throw new ConsoleException(ConsoleException.TooMany, busy.Message);
         }

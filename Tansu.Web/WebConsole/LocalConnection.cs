@@ -115,7 +115,7 @@ internal sealed class LocalConnection(
 
             return answer;
         }
-        catch (KafkaFormatException refusal)
+        catch (CloseConnectionException refusal)
         {
             throw new ConsoleException(ConsoleException.Refused, refusal.Message);
         }
@@ -166,7 +166,7 @@ internal sealed class LocalConnection(
             Count((long)reply.Length * (hasAssignments ? AssignmentWeight : 1));
             return Copy(reply);
         }
-        catch (KafkaFormatException refusal)
+        catch (CloseConnectionException refusal)
         {
             throw new ConsoleException(ConsoleException.Refused, refusal.Message);
         }

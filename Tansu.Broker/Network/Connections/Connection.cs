@@ -341,9 +341,9 @@ internal sealed class Connection
 
             return Wire.IsStopping ? Ending.Drain : Ending.Gone;
         }
-        catch (KafkaFormatException malformed)
+        catch (CloseConnectionException reason)
         {
-            Log.Malformed(malformed);
+            Log.ClosingFor(reason);
             return Ending.Drain;
         }
         catch (Exception error) when (Wire.IsEnd(error))

@@ -14,7 +14,7 @@ internal sealed class ConnectionLog(string remoteAddress, ILogger log, RateLimit
     /// <summary>Whether a malformed or failed request has ended the connection.</summary>
     public bool IsEndedByRequest { get; set; }
 
-    /// <summary>Whether a malformed request has ended the connection.</summary>
+    /// <summary>Whether a <see cref="CloseConnectionException"/> has ended the connection.</summary>
     public bool IsMalformed { get; private set; }
 
     /// <summary>Whether the connection was closed because the client was too slow to take its replies.</summary>
@@ -37,17 +37,17 @@ internal sealed class ConnectionLog(string remoteAddress, ILogger log, RateLimit
     public void ClosingAmongMany<T>(string cause, string reason, T value) =>
         complaints.WarnAbout(cause, ClosingPrefix + reason, remoteAddress, value);
 
-    /// <summary>Warns that a malformed request ends the connection.</summary>
-    public void Malformed(KafkaFormatException malformed)
+    /// <summary>Warns that a malformed or rejected request ends the connection.</summary>
+    public void ClosingFor(CloseConnectionException reason)
     {
         IsEndedByRequest = IsMalformed = true;
-        if (malformed.InnerException is TimeoutException or StoreUnavailableException)
+        if (reason.InnerException is TimeoutException or StoreUnavailableException)
         {
-            ClosingAmongMany("abandoned produce requests", "{Reason}", malformed.Message);
+            ClosingAmongMany("abandoned produce requests", "{Reason}", reason.Message);
         }
         else
         {
-            Closing("{Reason}", malformed.Message);
+            Closing("{Reason}", reason.Message);
         }
     }
 }

@@ -100,9 +100,9 @@ internal sealed class ReplyQueue(Wire wire, ConnectionOptions options, Connectio
             _answers.Answer();
             return true;
         }
-        catch (KafkaFormatException malformed)
+        catch (CloseConnectionException reason)
         {
-            log.Malformed(malformed);
+            log.ClosingFor(reason);
         }
         catch (RequestDroppedException)
         {

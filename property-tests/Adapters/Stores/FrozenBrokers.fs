@@ -316,7 +316,7 @@ let tests =
                 let! isNewAccepted = isAccepted scene (tokenOf scene)
                 let! isOldAccepted = isAccepted scene old
                 Expect.equal (wasAccepted, isNewAccepted, isOldAccepted) (true, true, false) "the tokens"
-                Expect.throwsT<KafkaFormatException> useSession "the session"
+                Expect.throwsT<CloseConnectionException> useSession "the session"
             })
 
         sceneTest "a store clock that jumps by years does not move the time by which data expires" (fun scene ->

@@ -21,14 +21,14 @@ let randomFrame (seed: int) (name: string) (apiKey: int16) (version: int) =
     message.write writer (MessagesModel.sample seed message version) (int16 version)
     writer.ToArray()
 
-/// Returns whether the broker answered. It closes the connection after a KafkaFormatException; any other exception is
-/// a bug.
+/// Returns whether the broker answered. It closes the connection after a CloseConnectionException; any other exception
+/// is a bug.
 let isAnswered (desk: Desk) frame =
     task {
         try
             let! _ = desk.Send(frame).WaitAsync patience
             return true
-        with :? KafkaFormatException ->
+        with :? CloseConnectionException ->
             return false
     }
 
@@ -63,7 +63,7 @@ let private expectResponse (desk: Desk) (seed: int) (name: string) (apiKey: int1
                 expectReadable name version reply
             else
                 Expect.isNull reply "no reply with acks=0"
-        with :? KafkaFormatException as failure ->
+        with :? CloseConnectionException as failure ->
             Expect.isFalse wantsResponse $"{name} {version}: {failure.Message}"
     }
 

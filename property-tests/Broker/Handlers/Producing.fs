@@ -52,7 +52,7 @@ let tests =
                 try
                     let! _ = desk.Produce("missing", [ 0, batch 1 ], 0s)
                     failtest "it should close"
-                with :? KafkaFormatException ->
+                with :? CloseConnectionException ->
                     ()
             })
 

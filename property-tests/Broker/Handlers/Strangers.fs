@@ -142,7 +142,7 @@ let private answerTo (desk: Desk) (frame: byte array) =
                      ""
                  else
                      Encoding.Latin1.GetString answer)
-        with :? KafkaFormatException ->
+        with :? CloseConnectionException ->
             // A produce request with acks=0, or a malformed one.
             return ""
     }

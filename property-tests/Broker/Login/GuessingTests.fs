@@ -45,7 +45,7 @@ let private queue =
             let another = check "bert" keys (guess ())
             Expect.isFalse another.IsCompleted "the others wait"
 
-            Expect.throwsT<KafkaFormatException>
+            Expect.throwsT<CloseConnectionException>
                 (fun () -> (check "bert" keys (guess ())).GetAwaiter().GetResult() |> ignore)
                 "at most three wait"
 

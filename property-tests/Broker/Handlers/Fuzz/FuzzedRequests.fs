@@ -74,7 +74,7 @@ let private send (desk: Desk) (api: string) (frame: byte array) =
             let! _ = desk.Connect().Send(frame).WaitAsync patience
             ()
         with
-        | :? KafkaFormatException -> ()
+        | :? CloseConnectionException -> ()
         | failure -> failtest $"{api} of {Mutations.show frame}: {failure}"
 
         if GC.GetTotalAllocatedBytes false - before > heapBytes then
@@ -91,7 +91,7 @@ let private expectListed (desk: Desk) =
             try
                 let! _ = desk.Connect().Send(frame).WaitAsync patience
                 ()
-            with :? KafkaFormatException as refused when refused.Message.Contains "--memory-limit" ->
+            with :? CloseConnectionException as refused when refused.Message.Contains "--memory-limit" ->
                 ()
         }
 

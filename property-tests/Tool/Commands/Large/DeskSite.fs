@@ -69,7 +69,7 @@ type internal Site(messageBytes: int64) =
                 let frame = new ReplyFrame(reply.Length)
                 ReadOnlyMemory(reply).CopyTo frame.Bytes
                 return frame
-            with :? KafkaFormatException as refusal ->
+            with :? CloseConnectionException as refusal ->
                 // A broker closes the connection of a message above its limit.
                 refusals <- refusals + 1
                 return raise (KafkaClientException(refusal.Message, true, EndOfStreamException()))
