@@ -191,7 +191,7 @@ let cleanupOf (state: CatalogState) (nowMs: int64) (awakeMs: int64) (topic: Topi
 let expiredLag (cleanup: Cleanup) (nowMs: int64) (report: TableReport) (index: int) (partition: Partition) =
     max
         0L
-        (CompactionPlan.retentionOffset cleanup nowMs partition
+        (ExpiryPlan.retentionOffset cleanup nowMs partition
          - max partition.LogStartOffset (nextOffset report index))
 
 /// Refuses a new table while no node has a lake.

@@ -172,7 +172,7 @@ module SegmentRolls =
     /// The work for compaction by key that is due before the active segment; null stands for no such segment.
     let cleaning (cleanup: Cleanup) (nowMs: int64) key (partition: Partition) (segment: ActiveSegment | null) =
         match segment with
-        | Null -> CompactionPlan.cleaning cleanup nowMs key partition
+        | Null -> CleaningPlan.cleaning cleanup nowMs key partition
         | NonNull segment ->
             let isOverdue = segment.OldestRolledMs < nowMs - cleanup.MaxCompactionLagMs
-            CompactionPlan.cleaningBefore segment.BaseOffset isOverdue cleanup nowMs key partition
+            CleaningPlan.cleaningBefore segment.BaseOffset isOverdue cleanup nowMs key partition

@@ -2,36 +2,6 @@ namespace Tansu.Domain
 
 open System
 open System.Collections.Generic
-open System.Globalization
-
-/// The rules for a topic's old records, from its configuration.
-type Cleanup = {
-    /// Whether `cleanup.policy` contains `delete`.
-    Deletes: bool
-    /// Whether `cleanup.policy` contains `compact`.
-    Compacts: bool
-    /// `retention.ms`; -1 for no limit.
-    RetentionMs: int64
-    /// `retention.bytes`; -1 for no limit.
-    RetentionBytes: int64
-    /// `segment.ms`.
-    SegmentMs: int64
-    /// `segment.bytes`.
-    SegmentBytes: int64
-    /// The creation time of the topic, in milliseconds since 1970, if compaction leaves the `ActiveSegment` alone.
-    SegmentsSinceMs: int64 voption
-    /// `delete.retention.ms`.
-    DeleteRetentionMs: int64
-    /// `min.compaction.lag.ms`.
-    MinCompactionLagMs: int64
-    /// `max.compaction.lag.ms`.
-    MaxCompactionLagMs: int64
-    /// `min.cleanable.dirty.ratio`.
-    MinCleanableDirtyRatio: float
-    /// For each partition, the offset from which records stay as they are, because the topic's table lacks them.
-    /// Partitions beyond the array keep all records.
-    KeptFrom: int64[] voption
-}
 
 /// Neighbouring chunks of one partition. The range refers to the partition's list and copies nothing, because a plan
 /// may cover all of its chunks.
@@ -50,25 +20,6 @@ type ChunkRange = {
     /// Copies the chunks.
     member this.ToArray() =
         this.List.ToArray(this.First, this.Count)
-
-/// The part of a partition that compaction by key has to read.
-[<NoComparison>]
-type Cleaning = {
-    /// The partition.
-    Partition: TopicPartition
-    /// The index pages, up to the first one that may not be compacted yet.
-    Pages: IndexPage[]
-    /// The chunks after the pages, up to the first one that may not be compacted yet.
-    Chunks: Chunk[]
-    /// The offset where the part begins that has not been compacted yet.
-    DirtyFromOffset: int64
-    /// The end (exclusive) of the part that may be compacted.
-    EndOffset: int64
-    /// The offset before the last stable offset. Compaction keeps it, so that read_committed consumers reach their end.
-    LastOffset: int64
-    /// The partition at the time of the plan, which has the aborted transactions of these chunks.
-    Planned: Partition
-}
 
 /// Sizes that guide a compactor. `Default` suits stores that charge for requests; tests use smaller sizes.
 [<NoComparison>]
@@ -114,64 +65,8 @@ type CompactionLimits = {
     /// The same sizes for a store with linked log files.
     member this.WithLinked(isLinked: Predicate<string>) = { this with IsLinked = isLinked }
 
-/// Reads a topic's configuration.
-[<RequireQualifiedAccess>]
-module Cleanup =
-    let private number name configs =
-        Int64.Parse(TopicConfig.effective name configs, CultureInfo.InvariantCulture)
-
-    /// Reads the rules from a topic's own configurations; Kafka's defaults apply to the others.
-    let ofConfigs (configs: Map<string, string>) =
-        let policies =
-            (TopicConfig.effective "cleanup.policy" configs).Split(',', StringSplitOptions.TrimEntries)
-
-        {
-            Deletes = Array.contains "delete" policies
-            Compacts = Array.contains "compact" policies
-            RetentionMs = number "retention.ms" configs
-            RetentionBytes = number "retention.bytes" configs
-            SegmentMs = number "segment.ms" configs
-            SegmentBytes = number "segment.bytes" configs
-            SegmentsSinceMs = ValueNone
-            DeleteRetentionMs = number "delete.retention.ms" configs
-            MinCompactionLagMs = number "min.compaction.lag.ms" configs
-            MaxCompactionLagMs = number "max.compaction.lag.ms" configs
-            MinCleanableDirtyRatio =
-                Double.Parse(TopicConfig.effective "min.cleanable.dirty.ratio" configs, CultureInfo.InvariantCulture)
-            KeptFrom = ValueNone
-        }
-
-    /// The same rules for a time in which no record may be deleted or compacted.
-    let keepingAll (cleanup: Cleanup) = { cleanup with KeptFrom = ValueSome [||] }
-
-    /// The rules of a new copy whose disk is filling up. Size limits apply, and so does a retention shorter than the
-    /// grace, by which an operator can free space. Older records of other topics stay.
-    let makingRoom (graceMs: int64) (cleanup: Cleanup) = {
-        cleanup with
-            Compacts = false
-            RetentionMs =
-                if cleanup.RetentionMs <= graceMs then
-                    cleanup.RetentionMs
-                else
-                    -1L
-    }
-
-    /// The same rules without retention.
-    let withoutRetention (cleanup: Cleanup) = { cleanup with Deletes = false }
-
-    /// Lowers an offset before which a partition may lose records to the first offset that must stay.
-    let limit (cleanup: Cleanup voption) (key: TopicPartition) (offset: int64) =
-        match cleanup |> ValueOption.bind _.KeptFrom with
-        | ValueSome offsets -> min offset (defaultArg (Array.tryItem key.Partition offsets) 0L)
-        | ValueNone -> offset
-
-    /// The time for which an expired record may stay because it shares a chunk with newer ones, in milliseconds. Kafka
-    /// allows `segment.ms`. Without such a time, each pass would read the first chunk of each partition.
-    let retentionSlackMs (cleanup: Cleanup) =
-        min cleanup.SegmentMs (cleanup.RetentionMs / 10L)
-
-/// Plans the work of a compactor from one state of a shard. A plan is a proposal: `Shard.decide` accepts each change
-/// only if the state still allows it.
+/// Plans the merging of chunks from one state of a shard. A plan is a proposal: `Shard.decide` accepts each change only
+/// if the state still allows it.
 [<RequireQualifiedAccess>]
 module CompactionPlan =
     /// Whether a chunk still lies where it was first written, among chunks of other partitions, and is too small to
@@ -181,64 +76,6 @@ module CompactionPlan =
         | InlineEntry _ -> true
         | DataObject name -> chunk.Length < limits.LargeChunkBytes && not (limits.IsLinked.Invoke name)
         | Segment _ -> false
-
-    /// The log start offset after `retention.ms` and `retention.bytes` are applied, never below the present one.
-    /// The state knows only whole pages and chunks, so a compactor has to look inside the first one that stays.
-    let retentionOffset (cleanup: Cleanup) (nowMs: int64) (partition: Partition) =
-        if not cleanup.Deletes then
-            partition.LogStartOffset
-        else
-            let mutable target = partition.LogStartOffset
-            let mutable bytes = Partition.sizeBytes partition
-            let mutable goesOn = true
-
-            let judge lastOffset maxTimestampMs length =
-                // Chunks without a timestamp are deleted together with the next chunk that has one.
-                let isTimeless = maxTimestampMs < 0L
-
-                let isOld =
-                    cleanup.RetentionMs >= 0L
-                    && not isTimeless
-                    && maxTimestampMs < nowMs - cleanup.RetentionMs
-
-                let isTooMuch =
-                    cleanup.RetentionBytes >= 0L && bytes - length >= cleanup.RetentionBytes
-
-                if isOld || isTooMuch then
-                    target <- max target (lastOffset + 1L)
-                elif not isTimeless then
-                    goesOn <- false
-
-                bytes <- bytes - length
-
-            let mutable page = 0
-
-            while goesOn && page < partition.Pages.Count do
-                let found = partition.Pages[page]
-                judge found.LastOffset found.MaxTimestampMs found.RecordBytes
-                page <- page + 1
-
-            let mutable chunk = 0
-
-            while goesOn && chunk < partition.Chunks.Count do
-                let found = partition.Chunks[chunk]
-                judge found.LastOffset found.MaxTimestampMs (int64 found.Length)
-                chunk <- chunk + 1
-
-            target
-
-    /// The records that retention has to delete now.
-    let expired (cleanup: TopicId -> Cleanup voption) (nowMs: int64) (state: ShardState) = [|
-        for KeyValue(key, partition) in state.Partitions do
-            match cleanup key.TopicId with
-            | ValueSome cleanup ->
-                let target =
-                    retentionOffset cleanup nowMs partition |> Cleanup.limit (ValueSome cleanup) key
-
-                if target > partition.LogStartOffset then
-                    { Partition = key; BeforeOffset = target }
-            | ValueNone -> ()
-    |]
 
     let private byPartition =
         Comparer<ChunkRange>.Create(fun left right ->
@@ -726,90 +563,6 @@ module CompactionPlan =
             | _ -> false
 
         rewriteJobs budgetBytes (HashSet<string>(Seq.filter isSparse needed.Keys)) state
-
-    let private cleaningIf
-        isForced
-        (beforeOffset: int64)
-        (cleanup: Cleanup)
-        (nowMs: int64)
-        (key: TopicPartition)
-        (partition: Partition)
-        =
-        let stableOffset =
-            min beforeOffset (Partition.lastStableOffset partition)
-            |> Cleanup.limit (ValueSome cleanup) key
-
-        let isOld maxTimestampMs =
-            cleanup.MinCompactionLagMs = 0L
-            || maxTimestampMs <= nowMs - cleanup.MinCompactionLagMs
-
-        let pages =
-            partition.Pages
-            |> Seq.takeWhile (fun page -> page.BaseOffset < beforeOffset && isOld page.MaxTimestampMs)
-            |> Seq.toArray
-
-        let isSettled (chunk: Chunk) =
-            pages.Length = partition.Pages.Count
-            && not chunk.Source.IsInlineEntry
-            && chunk.BaseOffset < stableOffset
-            && isOld chunk.MaxTimestampMs
-
-        let chunks = partition.Chunks |> Seq.takeWhile isSettled |> Seq.toArray
-        let dirtyFrom = max partition.CleanedToOffset partition.LogStartOffset
-        let mutable dirty = 0L
-        let mutable all = 0L
-        let mutable oldestDirtyMs = Int64.MaxValue
-        let mutable endOffset = 0L
-
-        let count lastOffset maxTimestampMs length =
-            all <- all + length
-            endOffset <- lastOffset + 1L
-
-            if lastOffset >= dirtyFrom then
-                dirty <- dirty + length
-                oldestDirtyMs <- min oldestDirtyMs maxTimestampMs
-
-        for page in pages do
-            count page.LastOffset page.MaxTimestampMs page.RecordBytes
-
-        for chunk in chunks do
-            count chunk.LastOffset chunk.MaxTimestampMs (int64 chunk.Length)
-
-        let endOffset = min endOffset stableOffset
-
-        let isDue =
-            dirty > 0L
-            && endOffset > dirtyFrom
-            && (float dirty / float all > cleanup.MinCleanableDirtyRatio
-                || oldestDirtyMs < nowMs - cleanup.MaxCompactionLagMs)
-
-        if cleanup.Compacts && (isDue || (isForced && all > 0L)) then
-            ValueSome {
-                Partition = key
-                Pages = pages
-                Chunks = chunks
-                DirtyFromOffset = dirtyFrom
-                EndOffset = endOffset
-                LastOffset = Partition.lastStableOffset partition - 1L
-                Planned = partition
-            }
-        else
-            ValueNone
-
-    /// The work for compaction by key in a partition, if it is due. It is due when more than
-    /// `min.cleanable.dirty.ratio` of the bytes are new, or a new chunk is older than `max.compaction.lag.ms`. Records
-    /// younger than `min.compaction.lag.ms` are left out.
-    let cleaning (cleanup: Cleanup) (nowMs: int64) (key: TopicPartition) (partition: Partition) : Cleaning voption =
-        cleaningIf false Int64.MaxValue cleanup nowMs key partition
-
-    /// Like `cleaning`, for the records before an offset. An overdue partition is due if any of them is new.
-    let cleaningBefore (offset: int64) (isOverdue: bool) (cleanup: Cleanup) (nowMs: int64) key partition =
-        cleaningIf isOverdue offset cleanup nowMs key partition
-        |> ValueOption.filter (fun found -> found.DirtyFromOffset < found.EndOffset)
-
-    /// The part of a partition that may be compacted by key, however little of it is new.
-    let cleanable (cleanup: Cleanup) (nowMs: int64) (key: TopicPartition) (partition: Partition) : Cleaning voption =
-        cleaningIf true Int64.MaxValue cleanup nowMs key partition
 
     /// The oldest chunks of a partition, if it has so many that an index page should list them.
     let toPage (limits: CompactionLimits) (key: TopicPartition) (partition: Partition) : ChunkRange voption =

@@ -170,6 +170,6 @@ module Duties =
         {
             Maintenance =
                 nowMs - lastRunMs >= milliseconds calendar.RunInterval
-                || (not isClaimed && (CompactionPlan.expired cleanup nowMs state).Length > 0)
+                || (not isClaimed && (ExpiryPlan.expired cleanup nowMs state).Length > 0)
             StandbyAudit = lastRunMs < periodStartMs calendar.OriginMs calendar.ErasePeriod nowMs
         }

@@ -61,7 +61,7 @@ module ShelvingPlan =
     let startWith (cleanup: Cleanup voption) (nowMs: int64) (pages: seq<IndexPage>) (partition: Partition) =
         match cleanup with
         | ValueSome cleanup ->
-            CompactionPlan.retentionOffset cleanup nowMs { partition with Pages = ImmutableList.CreateRange pages }
+            ExpiryPlan.retentionOffset cleanup nowMs { partition with Pages = ImmutableList.CreateRange pages }
         | ValueNone -> partition.LogStartOffset
 
     /// Puts neighbouring pages under branches until at most one page is left. The shallowest pages go first, so that

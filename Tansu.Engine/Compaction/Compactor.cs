@@ -15,12 +15,6 @@ using ShardReplica = Replica<ShardState, ShardCommand, ShardEvent, ShardReply>;
 /// </summary>
 public sealed class Compactor
 {
-    /// <summary>Limits the portions of a requested erasure, since producers may keep adding work.</summary>
-    private const int MaxErasureRounds = 64;
-
-    /// <summary>A pass frees dead pages for this long, so that merging goes on while a huge topic is deleted.</summary>
-    private static readonly TimeSpan FreeingTime = TimeSpan.FromSeconds(10);
-
     private readonly CompactedShard _shard;
     private readonly CompactorOptions _options;
     private readonly CommitTally _tally;
@@ -32,6 +26,7 @@ public sealed class Compactor
     private readonly LogTrimmer _trimmer;
     private readonly Eraser _eraser;
     private readonly RoomMaker _roomMaker;
+    private readonly MergeSteps _merging;
     private readonly Lock _counting = new();
 
     /// <summary>Makes a compactor, which does nothing until it is called.</summary>
@@ -75,7 +70,8 @@ public sealed class Compactor
         _trimmer = new LogTrimmer(replica, log, claim, _tally, options);
         var rewriter = new ObjectRewriter(_merger, _shelves, pace);
         _eraser = new Eraser(_tally, _retention, _merger, _keys, rewriter, _trimmer);
-        _roomMaker = new RoomMaker(_tally, _retention, _merger, _shelves, rewriter, _trimmer);
+        _roomMaker = new RoomMaker(_tally, _retention, _merger, _shelves, rewriter, _trimmer, _eraser);
+        _merging = new MergeSteps(_tally, _retention, _merger, _linker, _shelves, () => OnBacklog?.Invoke());
         OnLogRead();
     }
 
@@ -120,7 +116,7 @@ public sealed class Compactor
     /// </summary>
     /// <returns>Counts of this pass.</returns>
     public Task<CompactionCounts> ShortenIndexAsync(CancellationToken cancellationToken) =>
-        InScopeAsync(ShortenAsync, cancellationToken);
+        InScopeAsync(_merging.ShortenAsync, cancellationToken);
 
     /// <summary>
     /// Writes the segments of a job for the broker that runs the shard's pass. Neither reads the log nor writes to it.
@@ -161,7 +157,7 @@ public sealed class Compactor
             scope.IsRequested = true;
             await scope.Claim.SeizeAsync();
             _tally.SuspectDeletion();
-            endMs = await EraseWithinRoomAsync(scope) ? scope.Replica.NowMs : null;
+            endMs = await _roomMaker.EraseWithinRoomAsync(scope) ? scope.Replica.NowMs : null;
         }
     }
 
@@ -261,10 +257,12 @@ public sealed class Compactor
     }
 
     /// <inheritdoc cref="Duty.Retention"/>
-    internal Task ExpireAsync(CompactionScope scope) => scope.Guard.TryWithoutLimitAsync(() => ExpireIfDueAsync(scope));
+    internal Task ExpireAsync(CompactionScope scope) =>
+        scope.Guard.TryWithoutLimitAsync(() => _retention.ExpireIfDueAsync(scope));
 
     /// <inheritdoc cref="Duty.Merging"/>
-    internal Task MergeAsync(CompactionScope scope) => scope.Guard.TryWithoutLimitAsync(() => MergeIfDueAsync(scope));
+    internal Task MergeAsync(CompactionScope scope) =>
+        scope.Guard.TryWithoutLimitAsync(() => _merging.MergeIfDueAsync(scope));
 
     /// <inheritdoc cref="Duty.RetentionInChunks"/>
     internal Task ExpireInChunksAsync(CompactionScope scope) =>
@@ -379,166 +377,5 @@ public sealed class Compactor
         await (_linker?.RecognizeAsync(scope) ?? Task.CompletedTask);
         scope.RestLeft = _options.MostRest;
         await scope.Guard.TryWithoutLimitAsync(() => scope.Space.FindRetentionAsync(scope.Token));
-    }
-
-    private async Task ExpireIfDueAsync(CompactionScope scope)
-    {
-        var (cleanup, state) = (scope.Cleanups(), scope.State);
-        var isDue = CompactionPlan.expired(cleanup, scope.NowMs, state).Length > 0
-            || ShelvingPlan.toRegroup(_options.Shelving, cleanup, state).Length > 0;
-        if (isDue && await scope.Claim.TakeAsync())
-        {
-            scope.HasWork = true;
-            await _retention.ExpireAsync(scope, cleanup);
-        }
-    }
-
-    private async Task MergeIfDueAsync(CompactionScope scope)
-    {
-        if (!scope.HasWork && !IsMergingDue(scope))
-        {
-            return;
-        }
-
-        if (!await scope.Claim.TakeAsync())
-        {
-            // The other broker may have stopped.
-            if (_tally.KeepBacklog())
-            {
-                OnBacklog?.Invoke();
-            }
-
-            return;
-        }
-
-        scope.HasWork = true;
-        var cleanup = scope.Cleanups();
-        var keptFrom = _linker is null ? null : await _linker.LinkAsync(scope, cleanup);
-        ShardState Mergeable() =>
-            keptFrom is { } entry ? LinkPlan.before(entry, scope.LastingState()) : scope.LastingState();
-        if (!await _merger.MoveFreshAsync(scope, Mergeable) && scope.Space.Postponed == 0)
-        {
-            return;
-        }
-
-        if (scope.Space.Postponed > 0)
-        {
-            await EmptyOldestFilesAsync(scope);
-        }
-
-        // A busy pass leaves more small chunks, so that it keeps up.
-        var limits = scope.Worked > _options.BusyAfter ? _options.Limits.Busy : _options.Limits;
-        await _merger.MergeSmallAsync(scope, scope.LastingState, limits, static () => false);
-        await _shelves.ShelveAsync(scope, _options.Limits);
-        await _shelves.FreeAsync(scope, FreeingTime);
-    }
-
-    /// <summary>Empties nearly dead log files despite the space limit, since each keeps all later files.</summary>
-    private async Task EmptyOldestFilesAsync(CompactionScope scope)
-    {
-        if (scope.Log.Files is not { } files || _options.Disk is not { } disk)
-        {
-            return;
-        }
-
-        var oldest = Shard.oldestEntry(scope.State);
-        scope.Space.IsLifted = true;
-        try
-        {
-            foreach (var below in files.ListFirstNumbers().Where(first => first > oldest))
-            {
-                var jobs = CompactionPlan.oldestJobs(_options.JobBytes, long.MaxValue, below, scope.State);
-                var liveBytes = jobs.Sum(static job => job.Sum(CompactionPlan.lengthOf));
-                if (!SpacePlan.isNearlyDead(disk.FileBytes, liveBytes) || !await _merger.RunAsync(scope, jobs))
-                {
-                    return;
-                }
-            }
-        }
-        finally
-        {
-            scope.Space.IsLifted = false;
-        }
-    }
-
-    private bool IsMergingDue(CompactionScope scope)
-    {
-        var lasting = scope.LastingState();
-        return CompactionPlan.hasFreshJobs(_options.Limits, lasting)
-            || CompactionPlan.mergeJobs(_options.Limits, _options.JobBytes, lasting).Length > 0
-            || IndexPager.IsDue(_options.Limits, scope.State);
-    }
-
-    private async Task ShortenAsync(CompactionScope scope)
-    {
-        if (!await scope.Claim.TakeAsync())
-        {
-            return;
-        }
-
-        await _retention.ExpireAsync(scope, scope.Cleanups());
-        var half = scope.State.Partitions.Sum(static item => Math.Max(0L, item.Value.Chunks.Count - 1)) / 2;
-        bool IsHalved() => scope.Counts.ChunksReplaced - scope.Counts.ChunksMade >= half;
-        if (!await _merger.MoveFreshAsync(scope, () => scope.State) && scope.Space.Postponed == 0)
-        {
-            return;
-        }
-
-        foreach (var limits in (CompactionLimits[])[_options.Limits, _options.Limits.Tight])
-        {
-            await _merger.MergeSmallAsync(scope, scope.UnreservedState, limits, IsHalved);
-            if (!IsHalved() && await scope.Claim.TakeAsync())
-            {
-                await _shelves.ShelveAsync(scope, limits);
-            }
-        }
-    }
-
-    /// <summary>Erases as usual, or in portions if the disk has no room to rewrite all before deleting.</summary>
-    private async Task<bool> EraseWithinRoomAsync(CompactionScope scope)
-    {
-        if (_options.Disk is not { } disk)
-        {
-            return await _eraser.EraseAsync(scope);
-        }
-
-        if (disk.Look() == RoomLevel.Ample && await TryEraseAsync(scope) is { } isErased)
-        {
-            return isErased;
-        }
-
-        // Compaction by key frees its originals only between two rounds.
-        var removed = -1L;
-        for (var round = 0; round < MaxErasureRounds && removed < scope.Counts.RecordsRemoved; round++)
-        {
-            removed = scope.Counts.RecordsRemoved;
-            await _roomMaker.MakeAsync(scope, disk, isErasing: true);
-            if (await TryEraseAsync(scope) is { } isComplete)
-            {
-                return isComplete;
-            }
-        }
-
-        scope.Space.IsLifted = true;
-        return await _eraser.EraseAsync(scope);
-    }
-
-    /// <summary>Returns whether a requested erasure is complete; null if it may have lacked disk space.</summary>
-    private async Task<bool?> TryEraseAsync(CompactionScope scope)
-    {
-        var postponed = scope.Space.Postponed;
-        try
-        {
-            if (await _eraser.EraseAsync(scope))
-            {
-                return true;
-            }
-        }
-        catch (StoreUnavailableException failure) when (failure.IsFull)
-        {
-            return null;
-        }
-
-        return scope.Space.Postponed > postponed || _options.Disk?.Look() > RoomLevel.Ample ? null : false;
     }
 }

@@ -43,7 +43,7 @@ internal static class ExpiredTopics
     private static async Task<bool> HasExpiredAsync(
         Cleanup rules, (Partition Partition, RecordsReader Reader)[] all, long nowMs, CancellationToken token)
     {
-        if (all.Any(one => CompactionPlan.retentionOffset(rules, nowMs, one.Partition) > one.Partition.LogStartOffset))
+        if (all.Any(one => ExpiryPlan.retentionOffset(rules, nowMs, one.Partition) > one.Partition.LogStartOffset))
         {
             return true;
         }

@@ -154,7 +154,7 @@ internal sealed class ConsoleTopics(
         async Task CountAsync(int index)
         {
             var partition = PartitionOf(topic, index);
-            var start = CompactionPlan.retentionOffset(after, nowMs, partition);
+            var start = ExpiryPlan.retentionOffset(after, nowMs, partition);
             try
             {
                 // The state knows only whole chunks, and retention looks inside the first one that stays.

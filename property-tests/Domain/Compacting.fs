@@ -216,7 +216,7 @@ let private retention =
             ] do
             testCase name
             <| fun () ->
-                Expect.equal (CompactionPlan.retentionOffset cleanup 1000L (aged timestamps)) expected "log start"
+                Expect.equal (ExpiryPlan.retentionOffset cleanup 1000L (aged timestamps)) expected "log start"
 
         testCase "takes whole pages"
         <| fun () ->
@@ -229,20 +229,20 @@ let private retention =
             }
 
             let at retentionMs =
-                CompactionPlan.retentionOffset { keep with RetentionMs = retentionMs } 1000L partition
+                ExpiryPlan.retentionOffset { keep with RetentionMs = retentionMs } 1000L partition
 
             Expect.equal (at 500L) 4L "all of it is old"
             Expect.equal (at 998L) 0L "not all of it"
             let cleanup = { keep with RetentionBytes = 100L }
-            Expect.equal (CompactionPlan.retentionOffset cleanup 1000L partition) 4L "by size"
+            Expect.equal (ExpiryPlan.retentionOffset cleanup 1000L partition) 4L "by size"
 
         testCase "with inline chunks"
         <| fun () ->
             let expired =
-                CompactionPlan.expired (fun _ -> ValueSome { keep with RetentionBytes = 100L }) 1000L three
+                ExpiryPlan.expired (fun _ -> ValueSome { keep with RetentionBytes = 100L }) 1000L three
 
             Expect.equal (expired |> Array.map _.BeforeOffset) [| 4L |] "two of three"
-            Expect.isEmpty (CompactionPlan.expired (fun _ -> ValueNone) 1000L three) "of topics that are known"
+            Expect.isEmpty (ExpiryPlan.expired (fun _ -> ValueNone) 1000L three) "of topics that are known"
     ]
 
 let private small = {
@@ -315,7 +315,7 @@ let private plans =
             let written = aged [ 1L; 2L; 3L; 4L ]
             let opened = written.OpenTransactions.Add(7L, { FirstOffset = 6L; Number = 1L })
 
-            match CompactionPlan.cleaning compacted 1000L (partition 0) { written with OpenTransactions = opened } with
+            match CleaningPlan.cleaning compacted 1000L (partition 0) { written with OpenTransactions = opened } with
             | ValueSome found -> Expect.equal (found.EndOffset, found.LastOffset) (6L, 5L) "end and kept offset"
             | ValueNone -> failtest "it is due"
 
@@ -324,7 +324,7 @@ let private plans =
             let chunks = { aged [ 1L; 2L; 900L; 3L ] with CleanedToOffset = 2L }
 
             let find cleanup =
-                CompactionPlan.cleaning cleanup 1000L (partition 0) chunks
+                CleaningPlan.cleaning cleanup 1000L (partition 0) chunks
 
             match find compacted with
             | ValueSome found ->
@@ -372,7 +372,7 @@ let private plans =
             }
 
             let found =
-                CompactionPlan.cleaning { compacted with MinCompactionLagMs = 500L } 1000L (partition 0) paged
+                CleaningPlan.cleaning { compacted with MinCompactionLagMs = 500L } 1000L (partition 0) paged
 
             Expect.equal
                 (found.Value.EndOffset, found.Value.Pages.Length, found.Value.Chunks.Length)

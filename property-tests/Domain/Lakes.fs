@@ -76,7 +76,7 @@ let private records = {
 }
 
 let private deletedAt nowMs state =
-    CompactionPlan.expired (fun _ -> ValueSome(cleanupAt nowMs state)) nowMs records
+    ExpiryPlan.expired (fun _ -> ValueSome(cleanupAt nowMs state)) nowMs records
     |> Array.sumBy _.BeforeOffset
 
 let private minute, day = 60_000L, 86_400_000L
@@ -254,7 +254,7 @@ let tests =
                 |> after (report "s3://one" [| 4L |])
 
             let cleaning =
-                CompactionPlan.cleanable (cleanupAt 9L state) 9L (partition 0) (Shard.partition (partition 0) records)
+                CleaningPlan.cleanable (cleanupAt 9L state) 9L (partition 0) (Shard.partition (partition 0) records)
 
             Expect.equal cleaning.Value.EndOffset 4L "the end of compaction"
 

@@ -37,7 +37,7 @@ let private isInScope (path: string) (method: MethodDefinition) =
 
     if matches "^Tansu.Domain/(Partitions|Groups|Transactions)/" path then
         not (matches @"(Watch|Size|TimeLag|Stall|ArrivalTimes|/Expiry)\.fs$" path)
-    elif path.EndsWith "/CompactionPlan.fs" then
+    elif matches @"/Maintenance/(Cleanup|CleaningPlan|ExpiryPlan)\.fs$" path then
         matches "^Cleanup|^retentionOffset|^expired|^cleaning" method.DeclaringType.Name
         || matches "^retentionOffset|^expired|^cleaning" method.Name
     else

@@ -164,7 +164,7 @@ internal sealed class KeyCompaction(Pace pace, Func<IReadOnlyList<IMergeHelper>>
         public Task<CleaningPart?> PlanAsync(TopicPartition key)
         {
             var (rules, partition) = (cleanup.Invoke(key.TopicId).Value, scope.PartitionOf(key));
-            if (!CompactionPlan.cleanable(rules, scope.NowMs, key, partition).TryGet(out var cleaning))
+            if (!CleaningPlan.cleanable(rules, scope.NowMs, key, partition).TryGet(out var cleaning))
             {
                 return Task.FromResult<CleaningPart?>(null);
             }

@@ -9,8 +9,17 @@ namespace Tansu.Engine.Compaction;
 /// room.
 /// </summary>
 internal sealed class RoomMaker(
-    CommitTally tally, Retention retention, Merger merger, Shelves shelves, ObjectRewriter rewriter, LogTrimmer trimmer)
+    CommitTally tally,
+    Retention retention,
+    Merger merger,
+    Shelves shelves,
+    ObjectRewriter rewriter,
+    LogTrimmer trimmer,
+    Eraser eraser)
 {
+    /// <summary>Limits the portions of a requested erasure, since producers may keep adding work.</summary>
+    private const int MaxErasureRounds = 64;
+
     /// <summary>The value of <see cref="CommitTally.Deletions"/> up to which all objects were rewritten.</summary>
     private long _emptiedDeletions;
 
@@ -113,5 +122,53 @@ internal sealed class RoomMaker(
 
             _emptiedDeletions = scope.Guard.FailedReads == failures ? deletions : _emptiedDeletions;
         }
+    }
+
+    /// <summary>Erases as usual, or in portions if the disk has no room to rewrite all before deleting.</summary>
+    public async Task<bool> EraseWithinRoomAsync(CompactionScope scope)
+    {
+        if (scope.Options.Disk is not { } disk)
+        {
+            return await eraser.EraseAsync(scope);
+        }
+
+        if (disk.Look() == RoomLevel.Ample && await TryEraseAsync(scope) is { } isErased)
+        {
+            return isErased;
+        }
+
+        // Compaction by key frees its originals only between two rounds.
+        var removed = -1L;
+        for (var round = 0; round < MaxErasureRounds && removed < scope.Counts.RecordsRemoved; round++)
+        {
+            removed = scope.Counts.RecordsRemoved;
+            await MakeAsync(scope, disk, isErasing: true);
+            if (await TryEraseAsync(scope) is { } isComplete)
+            {
+                return isComplete;
+            }
+        }
+
+        scope.Space.IsLifted = true;
+        return await eraser.EraseAsync(scope);
+    }
+
+    /// <summary>Returns whether a requested erasure is complete; null if it may have lacked disk space.</summary>
+    private async Task<bool?> TryEraseAsync(CompactionScope scope)
+    {
+        var postponed = scope.Space.Postponed;
+        try
+        {
+            if (await eraser.EraseAsync(scope))
+            {
+                return true;
+            }
+        }
+        catch (StoreUnavailableException failure) when (failure.IsFull)
+        {
+            return null;
+        }
+
+        return scope.Space.Postponed > postponed || scope.Options.Disk?.Look() > RoomLevel.Ample ? null : false;
     }
 }

@@ -12,11 +12,24 @@ internal sealed class Retention
     public static async Task RegroupAsync(CompactionScope scope, Cleanups cleanup) =>
         await DeleteAsync(scope, cleanup, await new PageGrouper(scope).GroupAsync(cleanup, scope.NowMs));
 
+    /// <summary>Claims the shard and applies retention, if there is anything to delete or regroup.</summary>
+    public async Task ExpireIfDueAsync(CompactionScope scope)
+    {
+        var (cleanup, state) = (scope.Cleanups(), scope.State);
+        var isDue = ExpiryPlan.expired(cleanup, scope.NowMs, state).Length > 0
+            || ShelvingPlan.toRegroup(scope.Options.Shelving, cleanup, state).Length > 0;
+        if (isDue && await scope.Claim.TakeAsync())
+        {
+            scope.HasWork = true;
+            await ExpireAsync(scope, cleanup);
+        }
+    }
+
     /// <summary>Deletes whole chunks and index pages that have expired.</summary>
     public async Task ExpireAsync(CompactionScope scope, Cleanups cleanup)
     {
         var (state, nowMs) = (scope.State, scope.NowMs);
-        var expired = CompactionPlan.expired(cleanup, nowMs, state);
+        var expired = ExpiryPlan.expired(cleanup, nowMs, state);
         await DeleteAsync(scope, cleanup, expired);
         _expiry.NoteDeleted(expired, state, cleanup, nowMs);
         await RegroupAsync(scope, cleanup);

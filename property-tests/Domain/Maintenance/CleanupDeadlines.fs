@@ -105,7 +105,7 @@ let private compaction = [
                     { lagging with MinCleanableDirtyRatio = 0.67 }, 700L, false
                 ] do
                 let partition = cleanedTo 2L (stored paged [ 1L; timeMs; 990L ])
-                let found = CompactionPlan.cleaning cleanup 1000L key partition
+                let found = CleaningPlan.cleaning cleanup 1000L key partition
                 Expect.equal found.IsSome isDue $"{paged} pages, {timeMs}, {cleanup.MinCleanableDirtyRatio}"
 
     testCase "nothing is due if all new records are in the active segment, or behind an open transaction"
@@ -113,21 +113,21 @@ let private compaction = [
         let partition = cleanedTo 1L (stored 0 [ 1L; 2L ])
 
         for offset, expected in [ 1L, ValueNone; 2L, ValueSome(1L, 2L) ] do
-            let overdue = CompactionPlan.cleaningBefore offset true lagging 1000L key partition
+            let overdue = CleaningPlan.cleaningBefore offset true lagging 1000L key partition
             Expect.equal (dirtyRange overdue) expected $"an active segment from {offset}"
 
             let opened =
                 partition.OpenTransactions.Add(7L, { FirstOffset = offset; Number = 5L })
 
             let held =
-                CompactionPlan.cleaning lagging 1000L key { partition with OpenTransactions = opened }
+                CleaningPlan.cleaning lagging 1000L key { partition with OpenTransactions = opened }
 
             Expect.equal (dirtyRange held) expected $"a transaction from {offset}"
 
     testCase "erasure may read merged records that are compacted already, but no unmerged ones"
     <| fun () ->
         let cleanable partition =
-            dirtyRange (CompactionPlan.cleanable lagging 1000L key partition)
+            dirtyRange (CleaningPlan.cleanable lagging 1000L key partition)
 
         Expect.equal (cleanable (cleanedTo 2L (stored 0 [ 990L ]))) (ValueSome(2L, 2L)) "merged"
         Expect.equal (cleanable (unmergedLast (stored 0 [ 1L ]))) ValueNone "unmerged"
@@ -148,7 +148,7 @@ let private retention = [
             let partitions = PartitionTable.Empty.SetItem(key, stored 0 [ timeMs ])
 
             let expired =
-                CompactionPlan.expired (fun _ -> ValueSome cleanup) 1000L { Shard.initial with Partitions = partitions }
+                ExpiryPlan.expired (fun _ -> ValueSome cleanup) 1000L { Shard.initial with Partitions = partitions }
 
             Expect.equal (expired |> Array.map _.BeforeOffset) expected $"records from {timeMs}"
 ]
