@@ -139,37 +139,17 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
                     continue;
                 }
 
-                // An append finds new entries as a poll does, so do not poll before a commit.
-                var hasCommands = HasCommands;
-                var poll = hasCommands || IsAwaiting
-                    ? Timeout.InfiniteTimeSpan
-                    : waiting.Followers.UntilPoll(fold.ConfirmedAt, isPushed: writer is not null);
-                if (poll == TimeSpan.Zero)
+                if (PollOrFindWait(writer, rest) is { } wait)
                 {
-                    Poll(writer);
-                    continue;
+                    await waiting.Signal.WaitAsync(wait);
                 }
-
-                var wait = hasCommands && rest > TimeSpan.Zero ? rest : poll;
-                await waiting.Signal.WaitAsync(links?.NotLate(wait) ?? wait);
             }
         }
         catch (Exception failure)
         {
-            // Fail everything that waits for the loop. The outcome of a commit under way is unknown, so no command gets
-            // a definite answer.
-            var stopped = failure is OperationCanceledException && stopping.IsCancellationRequested;
-            var reason = stopped || failure is ClusterMovedException or StoreRolledBackException
-                ? new TimeoutException($"The broker stopped before the outcome in log {fold.LogName} was known.")
-                : failure;
-            round?.Fail(reason);
-            parked.Take().ForEach(pending => pending.GiveUp(reason));
-            catchUps?.ForEach(caughtUp => caughtUp.Fail(reason));
-            links?.Fail(reason);
-            waiting.Commands.Fail(reason);
-            waiting.CatchUps.Fail(reason);
-            waiting.Reads.Fail(reason);
-            if (!stopped)
+            var isStopped = failure is OperationCanceledException && stopping.IsCancellationRequested;
+            FailWaiting(failure, isStopped, round, catchUps);
+            if (!isStopped)
             {
                 throw;
             }
@@ -178,6 +158,43 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
         {
             links?.End();
         }
+    }
+
+    /// <summary>Polls the log if that is due, and returns null. Otherwise returns the time to sleep.</summary>
+    private TimeSpan? PollOrFindWait(Peer? writer, TimeSpan rest)
+    {
+        // An append finds new entries as a poll does, so do not poll before a commit.
+        var hasCommands = HasCommands;
+        var poll = hasCommands || IsAwaiting
+            ? Timeout.InfiniteTimeSpan
+            : waiting.Followers.UntilPoll(fold.ConfirmedAt, isPushed: writer is not null);
+        if (poll == TimeSpan.Zero)
+        {
+            Poll(writer);
+            return null;
+        }
+
+        var wait = hasCommands && rest > TimeSpan.Zero ? rest : poll;
+        return links?.NotLate(wait) ?? wait;
+    }
+
+    /// <summary>Fails everything that waits for the loop. The outcome of a commit in flight is unknown.</summary>
+    private void FailWaiting(
+        Exception failure,
+        bool isStopped,
+        Round<TState, TCommand, TEvent, TReply>? round,
+        List<CatchUpRequest>? catchUps)
+    {
+        var reason = isStopped || failure is ClusterMovedException or StoreRolledBackException
+            ? new TimeoutException($"The broker stopped before the outcome in log {fold.LogName} was known.")
+            : failure;
+        round?.Fail(reason);
+        parked.Take().ForEach(pending => pending.GiveUp(reason));
+        catchUps?.ForEach(caughtUp => caughtUp.Fail(reason));
+        links?.Fail(reason);
+        waiting.Commands.Fail(reason);
+        waiting.CatchUps.Fail(reason);
+        waiting.Reads.Fail(reason);
     }
 
     /// <summary>The time until the next commit may begin, given the timestamp at which the last one began.</summary>

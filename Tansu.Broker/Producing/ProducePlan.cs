@@ -6,6 +6,7 @@ using Tansu.Broker.Aliases;
 using Tansu.Broker.Fetching;
 using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
+using Tansu.Broker.Settings;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
@@ -281,61 +282,88 @@ internal sealed class ProducePlan(
         var validation = RecordBatchValidator.Validate(records, limits);
         var shard = recordAccess.ShardOf(topic, data.Index);
         var partition = new TopicPartition(topic.Id, data.Index);
-        var isSequenced = validation.IsValid && validation.Header.ProducerId >= 0;
-        if (IsClockInDoubt
-            && (configs.UsesLogAppendTime || isSequenced || validation.Outcome == RecordBatchOutcome.BadTimestamp))
-        {
-            Refuse(answer, ErrorCode.RequestTimedOut, "The broker could not check its clock against storage.");
-            return;
-        }
-
-        // The store and the producer agree that the clock lags.
-        var lagMs = Math.Min(clockLagMs, Math.Max(validation.MaxTimestampMs, 0) - nowMs);
-        var suitsStoreTime = validation.Outcome == RecordBatchOutcome.BadTimestamp
-            && recordAccess.StoreTimeMs is var storeMs && storeMs > nowMs
-            && RecordBatchValidator.Validate(records, configs.BatchLimits(storeMs, 0, limits.AllowsZstd)).IsValid;
-        if (suitsStoreTime || lagMs > recordAccess.HarmfulLagMs(configs, isSequenced))
-        {
-            Refuse(answer, ErrorCode.RequestTimedOut, "The broker's clock is behind; retry when it is synchronized.");
-            return;
-        }
-
-        if (!validation.IsValid)
-        {
-            Refuse(answer, Errors.Of(validation.Outcome), Errors.Describe(validation.Outcome));
-            if (validation.Faults.Count > 0)
-            {
-                var named = recordAccess.Messages.TryHoldItems(context, validation.Faults.Count) ? validation.Faults.Count : 1;
-                answer.RecordErrors = [.. validation.Faults.Take(named).Select(static fault => new ProduceResponse.BatchIndexAndErrorMessage
-                {
-                    BatchIndex = fault.Index,
-                    BatchIndexErrorMessage = Errors.Describe(fault.Outcome),
-                })];
-                answer.LogStartOffset = shard.Partition(partition).LogStartOffset;
-            }
-
-            return;
-        }
-
         var header = validation.Header;
         var moved = new MovedBatches(recordAccess, context.Connection, Response, _isTracked, Watch is not null);
-        if (Watch?.Redirects(context, topic, data.Index, header) == true
+        if (FindClockProblem(configs, records, validation, nowMs, clockLagMs) is { } problem)
+        {
+            Refuse(answer, ErrorCode.RequestTimedOut, problem);
+        }
+        else if (!validation.IsValid)
+        {
+            RejectInvalid(validation, shard, partition, answer);
+        }
+        else if (Watch?.Redirects(context, topic, data.Index, header) == true
             || (MayMove && moved.Rejects(topic, header, answer)))
         {
             Refuse(answer, ErrorCode.NotLeaderOrFollower, null);
-            return;
         }
-
-        if (recordAccess.DataStore?.Judge(shard) is { } full)
+        else if (recordAccess.DataStore?.Judge(shard) is { } full)
         {
             Refuse(answer, ErrorCode.KafkaStorageError, full.Message);
-            return;
+        }
+        else if (!header.IsTransactional || TryTouchTransaction(request, header, partition, shard, answer))
+        {
+            Accept(topic, configs, shard, partition, records, validation, limits.MaxBatchBytes, answer);
+        }
+    }
+
+    /// <summary>Returns the reason why a batch must wait for the broker's clock; null if it need not.</summary>
+    private string? FindClockProblem(
+        TopicSettings configs,
+        ReadOnlyMemory<byte> records,
+        in RecordBatchValidation validation,
+        long nowMs,
+        long lagMs)
+    {
+        var isSequenced = validation.IsValid && validation.Header.ProducerId >= 0;
+        var hasBadTimestamp = validation.Outcome == RecordBatchOutcome.BadTimestamp;
+        if (IsClockInDoubt && (configs.UsesLogAppendTime || isSequenced || hasBadTimestamp))
+        {
+            return "The broker could not check its clock against storage.";
         }
 
-        if (header.IsTransactional && !TryTouchTransaction(request, header, partition, shard, answer))
+        // The store and the producer agree that the clock lags.
+        var agreedLagMs = Math.Min(lagMs, Math.Max(validation.MaxTimestampMs, 0) - nowMs);
+        var allowsZstd = context.Version >= FirstVersionWithZstd;
+        var suitsStoreTime = hasBadTimestamp
+            && recordAccess.StoreTimeMs is var storeMs && storeMs > nowMs
+            && RecordBatchValidator.Validate(records, configs.BatchLimits(storeMs, 0, allowsZstd)).IsValid;
+        return suitsStoreTime || agreedLagMs > recordAccess.HarmfulLagMs(configs, isSequenced)
+            ? "The broker's clock is behind; retry when it is synchronized."
+            : null;
+    }
+
+    private void RejectInvalid(
+        in RecordBatchValidation validation,
+        ClusterShard shard,
+        TopicPartition partition,
+        ProduceResponse.PartitionProduceResponse answer)
+    {
+        Refuse(answer, Errors.Of(validation.Outcome), Errors.Describe(validation.Outcome));
+        if (validation.Faults is { Count: > 0 } faults)
         {
-            return;
+            var listed = faults.Take(recordAccess.Messages.TryHoldItems(context, faults.Count) ? faults.Count : 1);
+            answer.RecordErrors = [.. listed.Select(static fault => new ProduceResponse.BatchIndexAndErrorMessage
+            {
+                BatchIndex = fault.Index,
+                BatchIndexErrorMessage = Errors.Describe(fault.Outcome),
+            })];
+            answer.LogStartOffset = shard.Partition(partition).LogStartOffset;
         }
+    }
+
+    /// <summary>Adds a valid batch to its shard's command, and schedules its schema check and recompression.</summary>
+    private void Accept(
+        Topic topic,
+        TopicSettings configs,
+        ClusterShard shard,
+        TopicPartition partition,
+        ReadOnlyMemory<byte> records,
+        in RecordBatchValidation validation,
+        int maxBatchBytes,
+        ProduceResponse.PartitionProduceResponse answer)
+    {
+        var header = validation.Header;
 
         // A client must not pass the value that asks the shard for a time.
         var maxTimestampMs = Math.Max(validation.MaxTimestampMs, AppendTime.Unassigned + 1);
@@ -355,7 +383,7 @@ internal sealed class ProducePlan(
         Recompression? recompression = null;
         if (configs.Compression is { } setting && setting.Codec != header.Codec)
         {
-            recompression = new Recompression(records, setting, validation.RecordsBytes, limits.MaxBatchBytes);
+            recompression = new Recompression(records, setting, validation.RecordsBytes, maxBatchBytes);
             (_recompressions ??= []).Add(recompression);
         }
 
