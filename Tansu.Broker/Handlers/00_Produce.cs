@@ -65,7 +65,7 @@ internal sealed class ProduceHandler(
     {
         using var slot = entered;
         var response = await ProduceAsync(context, request, slot.Admitted);
-        var error = response is null ? null : FirstError(response);
+        var error = response is null ? null : ProduceResponses.FirstError(response);
         if (error is null)
         {
             slot.Complete();
@@ -85,11 +85,7 @@ internal sealed class ProduceHandler(
             return AppendCopiesAsync(context, request, admitted);
         }
 
-        var mustWait = !admitted.IsCompleted || NamesUnknown(context, request) || !TryRenewAtOnce()
-            || SuspectLeadOf(context, request) > 0
-            || recordAccess.StateBudget.MustWait(BatchesOf(request))
-            || recordAccess.Disk is { MustWait: true };
-        var plan = mustWait ? null : Judge(context, request);
+        var plan = !admitted.IsCompleted || WaitsOf(context, request).MustWait() ? null : Judge(context, request);
         return plan is { MustEnterTransaction: false, MustRecompress: false, MustCheckSchemas: false }
             ? AppendAsync(context, request, plan, submitted: null)
             : AskAndAppendAsync(context, request, plan, admitted);
@@ -107,13 +103,14 @@ internal sealed class ProduceHandler(
         {
             if (plan is null)
             {
-                if (!await WaitForRoomAsync(context, request, admitted))
+                var waits = WaitsOf(context, request);
+                if (!await waits.WaitForCapacityAsync(admitted))
                 {
                     return RejectAsOverloaded(context, request);
                 }
 
-                await (NamesUnknown(context, request) ? recordAccess.CatchUpCatalogAsync() : recordAccess.RenewConfigsAndAclsAsync());
-                plan = Judge(context, request, isClockInDoubt: !await TryCheckClockAsync(context, request));
+                await waits.RefreshMetadataAsync();
+                plan = Judge(context, request, isClockInDoubt: !await waits.TryCheckClockAsync());
             }
 
             await plan.CheckSchemasAsync(TimeoutOf(request) / 2);
@@ -140,31 +137,13 @@ internal sealed class ProduceHandler(
         RequestContext context, ProduceRequest request, Task admitted) =>
         context.HoldFollowingAsync<ProduceResponse?>(async submitted =>
         {
-            await WaitForRoomAsync(context, request, admitted);
-            await (NamesUnknown(context, request) ? recordAccess.CatchUpCatalogAsync() : recordAccess.RenewConfigsAndAclsAsync());
+            var waits = WaitsOf(context, request);
+            await waits.WaitForCapacityAsync(admitted);
+            await waits.RefreshMetadataAsync();
             var appending = new CopyPlan(recordAccess, context, context.Version >= FirstVersionWithTopicIds, TimeoutOf(request)).AppendAsync(request);
             submitted.TrySetResult();
             return Answer(context, request, await appending);
         });
-
-    /// <summary>
-    /// Waits for room in memory, on the disk and on the link to the store, for a part of the request's time. False if
-    /// the link has none. With acks=0 nobody would retry, so such a request keeps waiting for the link.
-    /// </summary>
-    private async Task<bool> WaitForRoomAsync(RequestContext context, ProduceRequest request, Task admitted)
-    {
-        context.Connection.HasRecordBacklog |= request.Acks == 0 && !admitted.IsCompleted;
-        var limit = TimeoutOf(request) / 2;
-        var linkLimit = request.Acks == 0
-            ? Timeout.InfiniteTimeSpan
-            : recordAccess.ProduceWindow?.LongestWait(TimeoutOf(request)) ?? limit;
-        var onLink = admitted.WaitAsync(linkLimit, recordAccess.TimeProvider, context.Stopping);
-        await Task.WhenAll(
-            recordAccess.StateBudget.WaitAsync(BatchesOf(request), limit, context.Stopping),
-            recordAccess.Disk?.WaitAsync(limit, context.Stopping) ?? Task.CompletedTask,
-            Task.WhenAny(onLink));
-        return onLink.Exception is null;
-    }
 
     /// <summary>Times a request out unsent. Later batches of its connection must not take its place.</summary>
     private ProduceResponse? RejectAsOverloaded(RequestContext context, ProduceRequest request)
@@ -176,22 +155,11 @@ internal sealed class ProduceHandler(
             recordAccess.Log.Warning("A produce request timed out before its upload. {Reason:l}", reason);
         }
 
-        return Answer(context, request, RefuseAll(request, ErrorCode.RequestTimedOut, reason));
+        return Answer(context, request, ProduceResponses.RejectAll(request, ErrorCode.RequestTimedOut, reason));
     }
 
-    private static int BatchesOf(ProduceRequest request)
-    {
-        var batches = 0;
-        foreach (var topic in request.TopicData)
-        {
-            batches += topic.PartitionData.Length;
-        }
-
-        return batches;
-    }
-
-    /// <summary>Starts to read the catalog if configurations and ACLs are too old. False if that takes time.</summary>
-    private bool TryRenewAtOnce() => recordAccess.RenewConfigsAndAclsAsync().IsCompleted;
+    private ProduceWaits WaitsOf(RequestContext context, ProduceRequest request) =>
+        new(recordAccess, context, request, context.Version >= FirstVersionWithTopicIds, TimeoutOf(request));
 
     private static TimeSpan TimeoutOf(ProduceRequest request) =>
         request.TimeoutMs > 0 ? TimeSpan.FromMilliseconds(request.TimeoutMs) : DefaultTimeout;
@@ -264,27 +232,7 @@ internal sealed class ProduceHandler(
             $"The request is {context.Length} bytes, but this broker accepts at most "
             + $"{recordAccess.Settings.MaxRequestBytes}: send smaller requests, or raise --memory-limit or "
             + "--max-request-bytes.";
-        return RefuseAll(request, ErrorCode.MessageTooLarge, message);
-    }
-
-    private static ProduceResponse RefuseAll(ProduceRequest request, ErrorCode error, string message)
-    {
-        ProduceResponse.PartitionProduceResponse Refuse(ProduceRequest.PartitionProduceData partition) => new()
-        {
-            Index = partition.Index,
-            ErrorCode = error,
-            ErrorMessage = message,
-            BaseOffset = -1,
-            LogAppendTimeMs = -1,
-            LogStartOffset = -1,
-        };
-        var topics = Array.ConvertAll(request.TopicData, topic => new ProduceResponse.TopicProduceResponse
-        {
-            Name = topic.Name,
-            TopicId = topic.TopicId,
-            PartitionResponses = Array.ConvertAll(topic.PartitionData, Refuse),
-        });
-        return new ProduceResponse { Responses = topics };
+        return ProduceResponses.RejectAll(request, ErrorCode.MessageTooLarge, message);
     }
 
     private ProduceResponse? Answer(RequestContext context, ProduceRequest request, ProduceResponse response)
@@ -298,60 +246,8 @@ internal sealed class ProduceHandler(
 
         // With acks=0 no reply can carry the error. A closed connection makes the client look for the change, as with
         // Kafka.
-        return FirstError(response) is { } error
+        return ProduceResponses.FirstError(response) is { } error
             ? throw new CloseConnectionException($"a produce request with acks=0 failed with {error}")
             : null;
-    }
-
-    private static ErrorCode? FirstError(ProduceResponse response)
-    {
-        foreach (var topic in response.Responses)
-        {
-            foreach (var partition in topic.PartitionResponses)
-            {
-                if (partition.ErrorCode != ErrorCode.None)
-                {
-                    return partition.ErrorCode;
-                }
-            }
-        }
-
-        return null;
-    }
-
-    private long SuspectLeadOf(RequestContext context, ProduceRequest request) => recordAccess.FindSuspectLead(
-        request, context.Version >= FirstVersionWithTopicIds, context.Connection.CheckedLeadMs);
-
-    /// <summary>
-    /// Lets a response of the store reveal a frozen clock, since no producer retries INVALID_TIMESTAMP. False if the
-    /// store does not respond in time.
-    /// </summary>
-    private async ValueTask<bool> TryCheckClockAsync(RequestContext context, ProduceRequest request)
-    {
-        if (SuspectLeadOf(context, request) is > 0 and var leadMs)
-        {
-            if (!await recordAccess.TryCheckClockAsync(TimeoutOf(request) / 2))
-            {
-                return false;
-            }
-
-            context.Connection.CheckedLeadMs = Math.Max(0, leadMs - recordAccess.ClockLagMs);
-        }
-
-        return true;
-    }
-
-    private bool NamesUnknown(RequestContext context, ProduceRequest request)
-    {
-        var byId = context.Version >= FirstVersionWithTopicIds;
-        foreach (var topic in request.TopicData)
-        {
-            if (!recordAccess.Knows(byId, topic.TopicId, topic.Name, topic.PartitionData, static partition => partition.Index))
-            {
-                return true;
-            }
-        }
-
-        return false;
     }
 }

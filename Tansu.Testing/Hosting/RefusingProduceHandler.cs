@@ -1,3 +1,4 @@
+using Tansu.Broker.Producing;
 using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
@@ -36,20 +37,6 @@ internal sealed class RefusingProduceHandler(Handler<ProduceRequest, ProduceResp
             throw new CloseConnectionException(Reason);
         }
 
-        return new(new ProduceResponse
-        {
-            Responses = Array.ConvertAll(request.TopicData, topic => new ProduceResponse.TopicProduceResponse
-            {
-                Name = topic.Name,
-                TopicId = topic.TopicId,
-                PartitionResponses = Array.ConvertAll(topic.PartitionData, partition => new ProduceResponse.PartitionProduceResponse
-                {
-                    Index = partition.Index,
-                    ErrorCode = error,
-                    ErrorMessage = Reason,
-                    BaseOffset = -1,
-                }),
-            }),
-        });
+        return new(ProduceResponses.RejectAll(request, error, Reason));
     }
 }
