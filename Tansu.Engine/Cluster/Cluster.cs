@@ -102,58 +102,10 @@ public sealed class Cluster : IAsyncDisposable
             () => Peers!.Linked.Select(static peer => peer.Card).Append(Peers.Self), options.TimeProvider);
         Work = new WorkBudget(options.WorkBytes, options.TimeProvider);
         ProducerIds = logs.ProducerIds;
-        Transactions = new TransactionCoordinator(shards, ProducerIds.NextAsync, new TransactionCoordinatorOptions
-        {
-            IsShared = store.Limits.IsShared,
-            Peers = Peers,
-            IsLeaderOf = nodes.Keeps,
-            FirstShards = identity.ShardCount,
-            LearnShardsAsync = catalog.CatchUpAsync,
-            StoreClock = options.StoreClock,
-            FindIdleAsync = id => shards.Of(id).Archive.FindTransactionAsync(id),
-            StoreTimeout = options.StoreTimeout,
-            TimeProvider = options.TimeProvider,
-            OnNotice = options.OnNotice,
-        });
-
-        ShareSettings SettingsOf(string groupId) =>
-            ShareSettingsModule.ofGroup(options.GroupDefaults, catalog.State.GroupConfigs, groupId);
-        Shares = new ShareCoordinator(options.Tuning.Shares(new ShareOptions
-        {
-            HolderId = Peers?.Self.Id ?? RandomGuid.Next(),
-            Peers = Peers,
-            NodeId = Self.Id,
-            ReplicaOf = groupId => shards.Of(groupId).Replica,
-            SettingsOf = SettingsOf,
-            IsShared = store.Limits.IsShared,
-            IsLive = nodeId => nodes.Live.Contains(nodeId),
-            Wake = Waiters.Wake,
-            BuryAsync = new DeadLetters(catalog, shards, SettingsOf, Work, options).BuryAsync,
-            LockBytes = options.StateBytes / 24,
-            TimeProvider = options.TimeProvider,
-        }));
-
-        var schemaBytes = Math.Min(32 * 1024 * 1024, options.StateBytes / 12);
-        async Task<SchemaLog> OpenSchemasAsync(CancellationToken token)
-        {
-            var isCopy = logs.ShardOpener.IsCopy;
-            var opened = await SchemaLog.OpenAsync(
-                store, options, logs.ReplicaOptions, schemaBytes, isCopy, () => catalog.State.Level, token);
-            _ = EndOnRollbackAsync(opened.Replica.Completion);
-            return opened;
-        }
-
-        Schemas = new SchemaRegistry(catalog, OpenSchemasAsync, Work, schemaBytes, MaxCatalogAge, options);
-        _tables = Lake is null ? null : new TableKeeper(
-            catalog,
-            shards,
-            nodes,
-            Peers,
-            Schemas,
-            new TableOptions(options, Lake, Self.Id, options.LakeMemoryBytes) { AclPolicyOf = options.AclPolicyOf })
-        {
-            IsPaused = () => Standby?.Status.PausesTables == true || logs.ShardOpener.Clock.Guard.DoubtsClock,
-        };
+        Transactions = TransactionsOf(logs);
+        Shares = SharesOf(logs);
+        Schemas = SchemasOf(logs);
+        _tables = Lake is null ? null : TablesOf(logs, Lake);
 
         var history = new HistoryOptions(options, options.HistoryIn(store), StateBudget, Lake);
         var holds = new HoldKeeper(new HoldStore(store.FirstBlobs), catalog, Self, history.Limits.Most, options);
@@ -373,7 +325,7 @@ public sealed class Cluster : IAsyncDisposable
     {
         try
         {
-            var logs = await ClusterOpener.OpenAsync(store, options, cancellationToken);
+            var logs = await new ClusterOpener(options, cancellationToken).OpenAsync(store);
             var cluster = new Cluster(logs, options);
             if (logs.Recovery is { HasLoss: true } recovery)
             {
@@ -661,6 +613,67 @@ public sealed class Cluster : IAsyncDisposable
         await Transactions.SkipTimeAsync(time);
         await Shares.SkipTimeAsync(time);
         await HousekeepAsync();
+    }
+
+    private TransactionCoordinator TransactionsOf(OpenedLogs logs) => new(_shards, ProducerIds.NextAsync, new()
+    {
+        IsShared = logs.Store.Limits.IsShared,
+        Peers = Peers,
+        IsLeaderOf = _nodes.Keeps,
+        FirstShards = logs.Identity.ShardCount,
+        LearnShardsAsync = _catalog.CatchUpAsync,
+        StoreClock = _options.StoreClock,
+        FindIdleAsync = id => _shards.Of(id).Archive.FindTransactionAsync(id),
+        StoreTimeout = _options.StoreTimeout,
+        TimeProvider = _options.TimeProvider,
+        OnNotice = _options.OnNotice,
+    });
+
+    private ShareCoordinator SharesOf(OpenedLogs logs)
+    {
+        ShareSettings SettingsOf(string groupId) =>
+            ShareSettingsModule.ofGroup(_options.GroupDefaults, _catalog.State.GroupConfigs, groupId);
+        return new ShareCoordinator(_options.Tuning.Shares(new ShareOptions
+        {
+            HolderId = Peers?.Self.Id ?? RandomGuid.Next(),
+            Peers = Peers,
+            NodeId = Self.Id,
+            ReplicaOf = groupId => _shards.Of(groupId).Replica,
+            SettingsOf = SettingsOf,
+            IsShared = logs.Store.Limits.IsShared,
+            IsLive = nodeId => _nodes.Live.Contains(nodeId),
+            Wake = Waiters.Wake,
+            BuryAsync = new DeadLetters(_catalog, _shards, SettingsOf, Work, _options).BuryAsync,
+            LockBytes = _options.StateBytes / 24,
+            TimeProvider = _options.TimeProvider,
+        }));
+    }
+
+    private SchemaRegistry SchemasOf(OpenedLogs logs)
+    {
+        var schemaBytes = Math.Min(32 * 1024 * 1024, _options.StateBytes / 12);
+        return new SchemaRegistry(_catalog, OpenSchemasAsync, Work, schemaBytes, MaxCatalogAge, _options);
+
+        async Task<SchemaLog> OpenSchemasAsync(CancellationToken token)
+        {
+            var isCopy = logs.ShardOpener.IsCopy;
+            var opened = await SchemaLog.OpenAsync(
+                logs.Store, _options, logs.ReplicaOptions, schemaBytes, isCopy, () => _catalog.State.Level, token);
+            _ = EndOnRollbackAsync(opened.Replica.Completion);
+            return opened;
+        }
+    }
+
+    private TableKeeper TablesOf(OpenedLogs logs, LakeConnection lake)
+    {
+        var tables = new TableOptions(_options, lake, Self.Id, _options.LakeMemoryBytes)
+        {
+            AclPolicyOf = _options.AclPolicyOf,
+        };
+        return new(_catalog, _shards, _nodes, Peers, Schemas, tables)
+        {
+            IsPaused = () => Standby?.Status.PausesTables == true || logs.ShardOpener.Clock.Guard.DoubtsClock,
+        };
     }
 
     private FollowedCluster FollowedOf(OpenedLogs logs) => new(logs.Store, logs.Identity, _catalog, _shards, Schemas);

@@ -35,35 +35,186 @@ internal sealed record OpenedLogs(
     public NewCopy? NewCopy { get; init; }
 }
 
-/// <summary>Opens and checks the logs of a cluster. Then registers this broker's node.</summary>
-internal static class ClusterOpener
+/// <summary>Opens the cluster of a store in four phases, each of which returns a record for the later ones.</summary>
+/// <remarks>Requests overlap where they can, because each round trip delays the first client.</remarks>
+internal sealed class ClusterOpener(ClusterOptions options, CancellationToken token)
 {
-    /// <summary>Opens the cluster of a store. <see cref="Cluster.OpenAsync"/> documents the exceptions.</summary>
-    public static async Task<OpenedLogs> OpenAsync(
-        IStore store, ClusterOptions options, CancellationToken cancellationToken)
+    /// <summary>The metadata log; null until all logs are read.</summary>
+    private CatalogReplica? _catalog;
+
+    /// <summary>Opens the cluster. <see cref="Cluster.OpenAsync"/> documents the exceptions.</summary>
+    public async Task<OpenedLogs> OpenAsync(IStore store)
+    {
+        var found = await IdentifyAsync(store);
+        var logs = await LoadAsync(found);
+        var node = await JoinAsync(found, logs);
+        return await FinishAsync(found, logs, node);
+    }
+
+    /// <summary>Reads or creates the cluster object, and opens the parent of a fork.</summary>
+    private async Task<FoundCluster> IdentifyAsync(IStore store)
     {
         var logNames = Enumerable.Range(0, options.ShardCount).Select(ClusterShard.LogName);
-        var wasEmpty = await store.ProveEmptyAsync(logNames.Append(StoredLog.CatalogName), cancellationToken);
+        var wasEmpty = await store.ProveEmptyAsync(logNames.Append(StoredLog.CatalogName), token);
         if (!wasEmpty)
         {
-            await options.Patience.DoAsync(
-                () => ClusterGuard.RestoreAsync(store, options.OnNotice, cancellationToken), cancellationToken);
+            await options.Patience.DoAsync(() => ClusterGuard.RestoreAsync(store, options.OnNotice, token), token);
         }
 
         var identity = await ClusterIdentity.GetOrCreateAsync(
-            store, options.ClusterId, options.ShardCount, options.NewClusterLevel, options, cancellationToken);
+            store, options.ClusterId, options.ShardCount, options.NewClusterLevel, options, token);
         var parent = await options.Patience.RunAsync(
-            () => ForkParent.OpenAsync(store, identity, options.OpenParent, options.TimeProvider, cancellationToken),
-            cancellationToken);
-        store = parent?.Join(store) ?? store;
-        var comparing = options.Patience.DoAsync(() => ClusterGuard.CompareAsync(
-            store, options.OnNotice, options.IsReadOnly, cancellationToken), cancellationToken);
+            () => ForkParent.OpenAsync(store, identity, options.OpenParent, options.TimeProvider, token), token);
+        return new(parent?.Join(store) ?? store, identity, parent, wasEmpty);
+    }
+
+    /// <summary>Reads the metadata log and the shards at once, and checks them against their marks.</summary>
+    private async Task<LoadedLogs> LoadAsync(FoundCluster found)
+    {
+        var (store, identity, _, _) = found;
+        var comparing = options.Patience.DoAsync(
+            () => ClusterGuard.CompareAsync(store, options.OnNotice, options.IsReadOnly, token), token);
 
         // Only PostgreSQL has no checksum for the number of shards. Other stores save the round trip.
         await (store.Limits.IsReadingFree ? comparing : Task.CompletedTask);
-        var guard = LogGuard.Begin(store, StoredLog.CatalogName, options, cancellationToken);
+        var guard = LogGuard.Begin(store, StoredLog.CatalogName, options, token);
         var settings = new CatalogSettings(identity.ShardCount, options.MaxPartitionsPerTopic);
-        CatalogReplica? known = null;
+        var replicaOptions = ReplicaOptionsOf(store, identity);
+        var shardOpener = ShardOpenerOf(found, replicaOptions);
+        var shards = new ShardSet(settings, options, shardOpener.OpenAsync) { HasDataStore = store.Data is not null };
+        var cuts = new LeaseCuts(shards);
+        var opening = CatalogReplica.OpenAsync(
+            await options.Patience.RunAsync(() => store.OpenLogAsync(StoredLog.CatalogName, token).AsTask(), token),
+            store.PayloadBlobs,
+            options.Tuning.Catalog(new CatalogDecider(settings, identity.FormatLevel)),
+            new CatalogCodec(settings),
+            cuts,
+            replicaOptions,
+            token).AsTask();
+        var catalog = await ReadAllAsync(store, identity, opening, shards);
+        _catalog = catalog;
+        var isNewCopy = UnusedCopy.Is(identity, catalog.Current.State);
+        if (options.ShardCount != identity.ShardCount && options.ShardCount != shards.Count)
+        {
+            options.OnNotice?.Invoke(
+                $"the cluster has {shards.Count} shard(s): --shards {options.ShardCount} is ignored");
+        }
+
+        await comparing;
+        var signOfUse = LogGuard.FindEntries(shards.Any(static shard => shard.Current.EntryNumber > 0));
+        await (guard?.ProveAtStartAsync(catalog, () => Task.FromResult(signOfUse), catchUpAsync: null, token)
+            ?? Task.CompletedTask);
+        return new(catalog, guard, shards, shardOpener, cuts, replicaOptions, isNewCopy);
+    }
+
+    /// <summary>Registers this broker's node, or gives a read-only broker a node that the store never sees.</summary>
+    private async Task<JoinedNode> JoinAsync(FoundCluster found, LoadedLogs logs)
+    {
+        var (store, identity, _, _) = found;
+        var (catalog, shards) = (logs.Catalog, logs.Shards);
+        var watch = NodeWatchModule.start(
+            options.AdvertisedHost,
+            options.AdvertisedPort,
+            options.LeaseIn(store),
+            isOnlyBroker: !store.Limits.IsShared,
+            store.Limits.IsReadingFree);
+        var registry = new NodeRegistry(watch, options.TimeProvider)
+        {
+            ShardCount = identity.ShardCount,
+            Rack = options.Rack,
+        };
+        shards.ForEach(shard => registry.ShardCount = shard.Index + 1);
+        var ids = new ProducerIdSource(
+            catalog, options.ProducerIdBlockSize, options.ProducerIdExpirationMs, options.TimeProvider);
+        var backlogs = new BacklogClock(catalog, shards, options);
+        NewCopy? newCopy = null;
+        if (options.FollowsCalendar && identity.CopyOf.Length > 0)
+        {
+            var marks = new StoreMarks(store.FirstBlobs, null);
+            newCopy = await options.Patience.RunAsync(
+                () => NewCopy.OpenAsync(marks, logs.IsNewCopy, logs.ShardOpener.Clock, options, token), token);
+        }
+
+        if (options.IsReadOnly)
+        {
+            var alone = catalog.Current.Role == StoreRole.Open
+                ? throw new ClusterMovedException(StoreRole.Open, "")
+                : registry.StandAlone(options.AdvertisedHost, options.AdvertisedPort);
+            shards.Local = await logs.ShardOpener.OpenLocalAsync(token);
+            return new(alone, registry, ids, backlogs, newCopy);
+        }
+
+        await (options.Regions?.Admission ?? Task.CompletedTask);
+        options.Regions?.NotePredecessors(
+            catalog.Current.State.Nodes.Values.Select(static node => node.LeaseUntilMs),
+            shards.Select(static shard => (shard.WriterId, shard.Current.TimeMs))
+                .Append((catalog.WriterId, catalog.Current.TimeMs)));
+        registry.Learn(catalog.Current.State.Nodes, catalog.Current.TimeMs);
+        var isWaking = store.Limits.NeedsVerification && options.BeforeRollback is null && WasShutDown(catalog);
+
+        // The last entries of a copy may be those of the tool, so its tables get their whole wait again.
+        var downSinceMs = logs.IsNewCopy ? 0 : backlogs.LastEntryMs;
+        ReportOrigin(catalog.Current, logs.IsNewCopy);
+        var registering = RegisterFirstAsync(catalog, registry, store.Description);
+
+        // Share the registration's entry, whose time hides the downtime from later brokers.
+        var skipping = backlogs.StartAsync(downSinceMs, options.StartTimeout);
+        if (isWaking)
+        {
+            // Sharing the registration's entry saves the first idempotent producer a round trip.
+            ids.ReserveAtStart(options.StoreTimeout);
+        }
+
+        var self = await registering.WaitAsync(token);
+        await skipping.WaitAsync(token);
+        registry.Learn(catalog.Current.State.Nodes, catalog.Current.TimeMs);
+        await (store.Data is { } data
+            ? DataStoreAttachment.AttachAsync(data, catalog, self, options)
+            : Task.CompletedTask);
+        return new(self, registry, ids, backlogs, newCopy);
+    }
+
+    /// <summary>Marks new logs, reports what a rollback of the store has lost, and fixes the leader epoch.</summary>
+    private async Task<OpenedLogs> FinishAsync(FoundCluster found, LoadedLogs logs, JoinedNode node)
+    {
+        var (store, identity, parent, wasEmpty) = found;
+        var (catalog, guard, shards, shardOpener, cuts, replicaOptions, _) = logs;
+        var (self, registry, ids, backlogs, newCopy) = node;
+        await MarkAsync(guard, shards, wasEmpty).WaitAsync(token);
+        if (!registry.HasLiveOthers)
+        {
+            await ReadAddedAsync(shards, options.StoreTimeout).WaitAsync(token);
+        }
+
+        var catalogLog = new CatalogLog(catalog, guard, shards, options.StoreTimeline) { Backlogs = backlogs };
+        shardOpener.CatalogLog = catalogLog;
+        shardOpener.OnUnconnectedWrite = registry.LearnUnconnectedWrite;
+        RollbackRecovery? recovery = null;
+        if (!options.IsReadOnly)
+        {
+            await catalogLog.NoteTimelineAsync(options.StartTimeout).WaitAsync(token);
+            if (options.BeforeRollback is { } before)
+            {
+                var past = PastCluster.Of(new RetryingStore(store, options.Patience), identity);
+                recovery = new(before, catalogLog, shards, past, options);
+                await recovery.ReportAsync(options.StartTimeout, token).WaitAsync(token);
+                shardOpener.HasLostCommits = recovery.HasLoss;
+            }
+        }
+
+        shardOpener.LeaderEpoch = shards.PinLeaderEpoch();
+        shards.ForEach(shard => shard.Reader.LeaderEpoch = shardOpener.LeaderEpoch);
+        var nodes = new ClusterNodes(self, registry, catalogLog);
+        return new OpenedLogs(
+            identity, store, parent, replicaOptions, catalogLog, cuts, shards, shardOpener, nodes, ids, recovery)
+        {
+            NewCopy = newCopy,
+        };
+    }
+
+    /// <summary>Returns the settings that all logs share.</summary>
+    private ReplicaOptions ReplicaOptionsOf(IStore store, ClusterObject identity)
+    {
         var history = options.HistoryIn(store);
         var maxBytes = (store.Limits.DataObjectBytes > 0 ? options.MaxPutBytes : null) ?? options.MaxEntryBytes;
         var budget = new StateBudget(options.StateBytes, options.TimeProvider, options.OnNotice);
@@ -80,7 +231,7 @@ internal static class ClusterOpener
             DataObjectBytes = Math.Min(store.Limits.DataObjectBytes, maxBytes),
             EntryBacklog = store.Limits.EntryBacklog,
             Speed = () => store.Speed,
-            ShardCount = () => identity.ShardCount + (known?.Current.State.AddedShards ?? 0),
+            ShardCount = () => identity.ShardCount + (_catalog?.Current.State.AddedShards ?? 0),
             MaxHeadBytes = options.MaxHeadBytes,
             MaxBatchesPerEntry = options.MaxBatchesPerEntry,
             StateBudget = budget,
@@ -97,8 +248,8 @@ internal static class ClusterOpener
             SnapshotMinEntryBytes = store.Limits.SnapshotMinEntryBytes,
             History = store.Limits.Forgets
                 ? null
-                : (store.FirstBlobs, () => known is null ? null : history.LengthOf(known.Current.State)),
-            CatchUpSettingsAsync = () => known?.CatchUpAsync(options.StoreTimeout) ?? Task.CompletedTask,
+                : (store.FirstBlobs, () => _catalog is null ? null : history.LengthOf(_catalog.Current.State)),
+            CatchUpSettingsAsync = () => _catalog?.CatchUpAsync(options.StoreTimeout) ?? Task.CompletedTask,
             TimeProvider = options.TimeProvider,
             StoreClock = options.StoreClock,
             Patience = options.Patience,
@@ -113,6 +264,13 @@ internal static class ClusterOpener
             replicaOptions = replicaOptions with { SlowWrites = new(replicaOptions.Peers) };
         }
 
+        return replicaOptions;
+    }
+
+    private ShardOpener ShardOpenerOf(FoundCluster found, ReplicaOptions replicaOptions)
+    {
+        var (store, budget) = (found.Store, replicaOptions.StateBudget);
+
         // The entries of an object store are large, and should still fit into reused memory.
         var regions = store.Limits.DataObjectBytes > 0 ? RecordCache.Regions / 2 : RecordCache.Regions;
         long RetainedLimit() => options.UnmergedBytes - budget.Size.IndexBytes - budget.Size.LastingBytes;
@@ -122,29 +280,23 @@ internal static class ClusterOpener
             Ahead = new(options.ReadAheadBytes, options.TimeProvider),
         };
         var isReadingDear = store.Data is not null || !store.Limits.IsReadingFree;
-        var shardOpener = new ShardOpener(store, identity, options, replicaOptions, () => known?.Current.State)
+        return new ShardOpener(store, found.Identity, options, replicaOptions, () => _catalog?.Current.State)
         {
             Cache = cache,
-            WasStoreEmpty = wasEmpty,
+            WasStoreEmpty = found.WasEmpty,
             Zone = replicaOptions.Peers is { } peers && isReadingDear
                 ? new ZoneReads(peers, cache, store.Blobs, options.TimeProvider)
                 : null,
         };
-        var shards = new ShardSet(settings, options, shardOpener.OpenAsync) { HasDataStore = store.Data is not null };
-        var cuts = new LeaseCuts(shards);
-        var catalog = CatalogReplica.OpenAsync(
-            await options.Patience.RunAsync(
-                () => store.OpenLogAsync(StoredLog.CatalogName, cancellationToken).AsTask(), cancellationToken),
-            store.PayloadBlobs,
-            options.Tuning.Catalog(new CatalogDecider(settings, identity.FormatLevel)),
-            new CatalogCodec(settings),
-            cuts,
-            replicaOptions,
-            cancellationToken).AsTask();
-        var data = store.Data;
-        if (data is not null)
+    }
+
+    /// <summary>Opens the shards while the metadata log is read. Rejects a copy that has not finished.</summary>
+    private async Task<CatalogReplica> ReadAllAsync(
+        IStore store, ClusterObject identity, Task<CatalogReplica> catalog, ShardSet shards)
+    {
+        if (store.Data is { } data)
         {
-            await DataStoreAttachment.ConnectAsync(data, identity, (await catalog).Current.State, options, cancellationToken);
+            await DataStoreAttachment.ConnectAsync(data, identity, (await catalog).Current.State, options, token);
         }
 
         if (identity.StoreId != Guid.Empty
@@ -158,13 +310,13 @@ internal static class ClusterOpener
             throw UnusedCopy.Unfinished(store);
         }
 
-        // The catalog's role is that of the store, so its refusal comes first.
-        var starting = shards.StartAsync(catalog, cancellationToken);
+        // The metadata log's role is that of the store, so its rejection comes first.
+        var starting = shards.StartAsync(catalog, token);
         await starting.Settled();
         var opened = await catalog;
         await starting;
         var retrying = new RetryingStore(store, options.Patience);
-        if (await UnusedCopy.IsUnfinishedAsync(retrying, identity, opened.Current, cancellationToken))
+        if (await UnusedCopy.IsUnfinishedAsync(retrying, identity, opened.Current, token))
         {
             // Look again: another broker may have registered and written meanwhile.
             await opened.CatchUpAsync(options.StoreTimeout);
@@ -174,115 +326,14 @@ internal static class ClusterOpener
             }
         }
 
-        known = opened;
-        var isNewCopy = UnusedCopy.Is(identity, opened.Current.State);
-        if (options.ShardCount != identity.ShardCount && options.ShardCount != shards.Count)
-        {
-            options.OnNotice?.Invoke($"the cluster has {shards.Count} shard(s): --shards {options.ShardCount} is ignored");
-        }
-
-        await comparing;
-        var signOfUse = LogGuard.FindEntries(shards.Any(static shard => shard.Current.EntryNumber > 0));
-        await (guard?.ProveAtStartAsync(opened, () => Task.FromResult(signOfUse), catchUpAsync: null, cancellationToken)
-            ?? Task.CompletedTask);
-        var watch = NodeWatchModule.start(
-            options.AdvertisedHost,
-            options.AdvertisedPort,
-            options.LeaseIn(store),
-            isOnlyBroker: !store.Limits.IsShared,
-            store.Limits.IsReadingFree);
-        var registry = new NodeRegistry(watch, options.TimeProvider)
-        {
-            ShardCount = identity.ShardCount,
-            Rack = options.Rack,
-        };
-        shards.ForEach(shard => registry.ShardCount = shard.Index + 1);
-        var ids = new ProducerIdSource(
-            opened, options.ProducerIdBlockSize, options.ProducerIdExpirationMs, options.TimeProvider);
-        var backlogs = new BacklogClock(opened, shards, options);
-        NewCopy? newCopy = null;
-        if (options.FollowsCalendar && identity.CopyOf.Length > 0)
-        {
-            var marks = new StoreMarks(store.FirstBlobs, null);
-            newCopy = await options.Patience.RunAsync(
-                () => NewCopy.OpenAsync(marks, isNewCopy, shardOpener.Clock, options, cancellationToken),
-                cancellationToken);
-        }
-
-        Node self;
-        if (options.IsReadOnly)
-        {
-            self = opened.Current.Role == StoreRole.Open
-                ? throw new ClusterMovedException(StoreRole.Open, "")
-                : registry.StandAlone(options.AdvertisedHost, options.AdvertisedPort);
-            shards.Local = await shardOpener.OpenLocalAsync(cancellationToken);
-        }
-        else
-        {
-            await (options.Regions?.Admission ?? Task.CompletedTask);
-            options.Regions?.NotePredecessors(
-                opened.Current.State.Nodes.Values.Select(static node => node.LeaseUntilMs),
-                shards.Select(static shard => (shard.WriterId, shard.Current.TimeMs))
-                    .Append((opened.WriterId, opened.Current.TimeMs)));
-            registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
-            var isWaking = store.Limits.NeedsVerification && options.BeforeRollback is null && WasShutDown(opened);
-
-            // The last entries of a copy may be those of the tool, so its tables get their whole wait again.
-            var downSinceMs = isNewCopy ? 0 : backlogs.LastEntryMs;
-            ReportOrigin(opened.Current, isNewCopy, options);
-            var registering = RegisterFirstAsync(opened, registry, options, store.Description);
-
-            // Share the registration's entry, whose time hides the downtime from later brokers.
-            var skipping = backlogs.StartAsync(downSinceMs, options.StartTimeout);
-            if (isWaking)
-            {
-                // Sharing the registration's entry saves the first idempotent producer a round trip.
-                ids.ReserveAtStart(options.StoreTimeout);
-            }
-
-            self = await registering.WaitAsync(cancellationToken);
-            await skipping.WaitAsync(cancellationToken);
-            registry.Learn(opened.Current.State.Nodes, opened.Current.TimeMs);
-            await (data is null ? Task.CompletedTask
-                : DataStoreAttachment.AttachAsync(data, opened, self, options));
-        }
-
-        await MarkAsync(guard, shards, wasEmpty).WaitAsync(cancellationToken);
-        if (!registry.HasLiveOthers)
-        {
-            await ReadAddedAsync(shards, options.StoreTimeout).WaitAsync(cancellationToken);
-        }
-
-        var catalogLog = new CatalogLog(opened, guard, shards, options.StoreTimeline) { Backlogs = backlogs };
-        shardOpener.CatalogLog = catalogLog;
-        shardOpener.OnUnconnectedWrite = registry.LearnUnconnectedWrite;
-        RollbackRecovery? recovery = null;
-        if (!options.IsReadOnly)
-        {
-            await catalogLog.NoteTimelineAsync(options.StartTimeout).WaitAsync(cancellationToken);
-            if (options.BeforeRollback is { } before)
-            {
-                recovery = new(before, catalogLog, shards, PastCluster.Of(retrying, identity), options);
-                await recovery.ReportAsync(options.StartTimeout, cancellationToken).WaitAsync(cancellationToken);
-                shardOpener.HasLostCommits = recovery.HasLoss;
-            }
-        }
-
-        shardOpener.LeaderEpoch = shards.PinLeaderEpoch();
-        shards.ForEach(shard => shard.Reader.LeaderEpoch = shardOpener.LeaderEpoch);
-        var nodes = new ClusterNodes(self, registry, catalogLog);
-        return new OpenedLogs(
-            identity, store, parent, replicaOptions, catalogLog, cuts, shards, shardOpener, nodes, ids, recovery)
-        {
-            NewCopy = newCopy,
-        };
+        return opened;
     }
 
     /// <summary>
     /// Registers this node with its listeners and its lake, which is the first write. A store that can be read but not
     /// written (full, read-only) is found here.
     /// </summary>
-    private static async Task<Node> RegisterFirstAsync(CatalogReplica catalog, NodeRegistry registry, ClusterOptions options, string store)
+    private async Task<Node> RegisterFirstAsync(CatalogReplica catalog, NodeRegistry registry, string store)
     {
         var limit = options.StartTimeout;
         try
@@ -342,7 +393,7 @@ internal static class ClusterOpener
     }
 
     /// <summary>Reports the restore, fork or promotion that the tool has recorded while no broker ran.</summary>
-    private static void ReportOrigin(Published<CatalogState> catalog, bool isNewCopy, ClusterOptions options)
+    private void ReportOrigin(Published<CatalogState> catalog, bool isNewCopy)
     {
         // A promotion is the log's last entry until the first broker registers.
         if (catalog.State.Trail.TryFind(AuditArea.Security)?.Value is [.., var last]
@@ -351,4 +402,18 @@ internal static class ClusterOpener
             options.OnAudited?.Invoke(last.Actor, last.Change);
         }
     }
+
+    private sealed record FoundCluster(IStore Store, ClusterObject Identity, ForkParent? Parent, bool WasEmpty);
+
+    private sealed record LoadedLogs(
+        CatalogReplica Catalog,
+        LogGuard? Guard,
+        ShardSet Shards,
+        ShardOpener ShardOpener,
+        LeaseCuts Cuts,
+        ReplicaOptions ReplicaOptions,
+        bool IsNewCopy);
+
+    private sealed record JoinedNode(
+        Node Self, NodeRegistry Registry, ProducerIdSource ProducerIds, BacklogClock Backlogs, NewCopy? NewCopy);
 }
