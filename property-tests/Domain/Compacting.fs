@@ -215,8 +215,7 @@ let private retention =
                 "by either", { keep with RetentionMs = 500L; RetentionBytes = 200L }, [ 900L; 1L; 900L ], 4L
             ] do
             testCase name
-            <| fun () ->
-                Expect.equal (ExpiryPlan.retentionOffset cleanup 1000L (aged timestamps)) expected "log start"
+            <| fun () -> Expect.equal (ExpiryPlan.retentionOffset cleanup 1000L (aged timestamps)) expected "log start"
 
         testCase "takes whole pages"
         <| fun () ->

@@ -34,8 +34,7 @@ let private readLog (home: Home) (name: string) =
         use! log = store.OpenLogAsync(name, CancellationToken.None)
         let! snapshot = log.LoadSnapshotAsync(Int64.MaxValue, CancellationToken.None)
 
-        let entries =
-            StoredLog(log).EntriesAsync(0L, CancellationToken.None)
+        let entries = StoredLog(log).EntriesAsync(0L, CancellationToken.None)
 
         return {
             SnapshotEntry = if isNull snapshot then 0L else snapshot.Number

@@ -69,6 +69,7 @@ let tests =
         DeadAddresses.tests
         SilentResolvers.tests
         Retries.tests
+        RetryingStores.tests
         FrozenClocks.tests
         FrozenBrokers.tests
         SlowLinks.tests

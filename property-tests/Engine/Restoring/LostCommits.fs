@@ -21,9 +21,7 @@ let private logOf world store name =
 
 let private entriesOf (log: IEventLog) =
     List.ofSeq (
-        Threading.Tasks.TaskAsyncEnumerableExtensions.ToBlockingEnumerable(
-            StoredLog(log).EntriesAsync(0L, none)
-        )
+        Threading.Tasks.TaskAsyncEnumerableExtensions.ToBlockingEnumerable(StoredLog(log).EntriesAsync(0L, none))
     )
 
 /// Appends to each log of one store the entries with higher numbers from another, as replication does.
