@@ -1,5 +1,3 @@
-using Tansu.Domain.Writers;
-
 namespace Tansu.Adapters.Stores;
 
 /// <summary>
@@ -7,49 +5,22 @@ namespace Tansu.Adapters.Stores;
 /// </summary>
 /// <param name="inner">The other store.</param>
 /// <param name="measures">Counts the requests.</param>
-public sealed class MeasuredStore(IStore inner, StoreMeasures measures) : IStore, ILogSignal
+public sealed class MeasuredStore(IStore inner, StoreMeasures measures) : StoreDecorator(inner), IStore
 {
     /// <summary>The measures of the requests so far.</summary>
-    public StoreMeasures Measures => measures;
+    public override StoreMeasures Measures => measures;
 
     /// <inheritdoc/>
-    public string Description => inner.Description;
-
-    /// <inheritdoc/>
-    public StoreLimits Limits => inner.Limits;
-
-    /// <inheritdoc/>
-    public Speed Speed => inner.Speed;
-
-    /// <inheritdoc/>
-    public IBlobStore Blobs { get; } = new MeasuredBlobs(inner.Blobs, measures);
-
-    /// <inheritdoc/>
-    public IEnumerable<BucketPolicies> Buckets => inner.Buckets;
-
-    /// <inheritdoc/>
-    public IBlobStore? Marks => inner.Marks;
-
-    /// <inheritdoc/>
-    public ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
-        inner.FindClusterAsync(cancellationToken);
+    public override IBlobStore Blobs { get; } = new MeasuredBlobs(inner.Blobs, measures);
 
     /// <inheritdoc/>
     public ValueTask<bool> ProveEmptyAsync(IEnumerable<string> logNames, CancellationToken cancellationToken) =>
-        inner.ProveEmptyAsync(logNames, cancellationToken);
+        Inner.ProveEmptyAsync(logNames, cancellationToken);
 
     /// <inheritdoc/>
-    public async ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken) =>
-        new MeasuredLog(await inner.OpenLogAsync(name, cancellationToken).ConfigureAwait(false), measures);
+    public override async ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken) =>
+        new MeasuredLog(await Inner.OpenLogAsync(name, cancellationToken).ConfigureAwait(false), measures);
 
     /// <inheritdoc/>
-    public ValueTask<ReadOnlyMemory<byte>> GetOrCreateClusterAsync(ReadOnlyMemory<byte> proposed, CancellationToken cancellationToken) =>
-        inner.GetOrCreateClusterAsync(proposed, cancellationToken);
-
-    /// <inheritdoc/>
-    public IDisposable Subscribe(Action<string> onAppended, Func<int>? linked = null) =>
-        (inner as ILogSignal)?.Subscribe(onAppended, linked) ?? NoSubscription.Instance;
-
-    /// <inheritdoc/>
-    public ValueTask DisposeAsync() => inner.DisposeAsync();
+    public override ValueTask DisposeAsync() => Inner.DisposeAsync();
 }

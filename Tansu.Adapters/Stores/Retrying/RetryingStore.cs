@@ -8,27 +8,24 @@ namespace Tansu.Adapters.Stores;
 /// An append is sent only once, because its caller must resolve an unknown outcome. A running broker does not use this
 /// store: it must notice an outage, to reject requests in time or to hand over leadership.
 /// </remarks>
-internal sealed class RetryingStore(IStore inner, StorePatience patience) : IStore
+internal sealed class RetryingStore(IStore inner, StorePatience patience) : StoreDecorator(inner), IStore
 {
-    public string Description => inner.Description;
-
-    public StoreLimits Limits => inner.Limits;
-
-    public IBlobStore Blobs { get; } = new RetryingBlobs(inner.Blobs, patience);
+    public override IBlobStore Blobs { get; } = new RetryingBlobs(inner.Blobs, patience);
 
     public IBlobStore FirstBlobs { get; } = new RetryingBlobs(inner.FirstBlobs, patience);
 
-    public IBlobStore? Marks { get; } = inner.Marks is { } marks ? new RetryingBlobs(marks, patience) : null;
+    public override IBlobStore? Marks { get; } = inner.Marks is { } marks ? new RetryingBlobs(marks, patience) : null;
 
-    public ValueTask<byte[]?> FindClusterAsync(CancellationToken token) =>
-        patience.SendAsync(() => inner.FindClusterAsync(token), token);
+    public override ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
+        patience.SendAsync(() => Inner.FindClusterAsync(cancellationToken), cancellationToken);
 
-    public ValueTask<ReadOnlyMemory<byte>> GetOrCreateClusterAsync(
-        ReadOnlyMemory<byte> proposed, CancellationToken token) =>
-        patience.SendAsync(() => inner.GetOrCreateClusterAsync(proposed, token), token);
+    public override ValueTask<ReadOnlyMemory<byte>> GetOrCreateClusterAsync(
+        ReadOnlyMemory<byte> proposed, CancellationToken cancellationToken) =>
+        patience.SendAsync(() => Inner.GetOrCreateClusterAsync(proposed, cancellationToken), cancellationToken);
 
-    public async ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken token) =>
-        new RetryingLog(await patience.SendAsync(() => inner.OpenLogAsync(name, token), token), patience);
+    public override async ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken) =>
+        new RetryingLog(
+            await patience.SendAsync(() => Inner.OpenLogAsync(name, cancellationToken), cancellationToken), patience);
 
-    public ValueTask DisposeAsync() => inner.DisposeAsync();
+    public override ValueTask DisposeAsync() => Inner.DisposeAsync();
 }

@@ -1,5 +1,4 @@
 using System.Buffers;
-using Tansu.Domain.Writers;
 
 namespace Tansu.Adapters.Stores;
 
@@ -14,38 +13,17 @@ namespace Tansu.Adapters.Stores;
 /// <param name="parentOwner">Closes the parent's stores.</param>
 internal sealed class ForkedStore(
     IStore own, IStore parent, IBlobStore parentBlobs, long newestParentObjectMs, IAsyncDisposable parentOwner)
-    : IStore, ILogSignal, IBlobStore
+    : StoreDecorator(own), IBlobStore
 {
-    public string Description => $"{own.Description}, a fork of {parent.Description}";
+    public override string Description => $"{Inner.Description}, a fork of {parent.Description}";
 
-    public StoreLimits Limits { get; } =
+    public override StoreLimits Limits { get; } =
         own.Limits with { ReadAheadBytes = Math.Max(own.Limits.ReadAheadBytes, parent.Limits.ReadAheadBytes) };
 
-    public Speed Speed => own.Speed;
-
-    public IBlobStore Blobs => this;
-
-    public IEnumerable<BucketPolicies> Buckets => own.Buckets;
-
-    public IBlobStore? Marks => own.Marks;
-
-    public StoreMeasures? Measures => own.Measures;
-
-    public ValueTask<byte[]?> FindClusterAsync(CancellationToken cancellationToken) =>
-        own.FindClusterAsync(cancellationToken);
-
-    public ValueTask<IEventLog> OpenLogAsync(string name, CancellationToken cancellationToken) =>
-        own.OpenLogAsync(name, cancellationToken);
-
-    public ValueTask<ReadOnlyMemory<byte>> GetOrCreateClusterAsync(
-        ReadOnlyMemory<byte> proposed, CancellationToken cancellationToken) =>
-        own.GetOrCreateClusterAsync(proposed, cancellationToken);
-
-    public IDisposable Subscribe(Action<string> onAppended, Func<int>? linked = null) =>
-        (own as ILogSignal)?.Subscribe(onAppended, linked) ?? NoSubscription.Instance;
+    public override IBlobStore Blobs => this;
 
     public ValueTask PutAsync(string name, ReadOnlySequence<byte> content, CancellationToken cancellationToken) =>
-        own.Blobs.PutAsync(name, content, cancellationToken);
+        Inner.Blobs.PutAsync(name, content, cancellationToken);
 
     public async ValueTask ReadAsync(
         string name, long position, Memory<byte> destination, CancellationToken cancellationToken)
@@ -64,18 +42,18 @@ internal sealed class ForkedStore(
             }
         }
 
-        await own.Blobs.ReadAsync(name, position, destination, cancellationToken);
+        await Inner.Blobs.ReadAsync(name, position, destination, cancellationToken);
     }
 
     public ValueTask DeleteAsync(IReadOnlyList<string> names, CancellationToken cancellationToken) =>
-        own.Blobs.DeleteAsync(names, cancellationToken);
+        Inner.Blobs.DeleteAsync(names, cancellationToken);
 
     public IAsyncEnumerable<BlobInfo> ListAsync(string prefix, CancellationToken cancellationToken) =>
-        own.Blobs.ListAsync(prefix, cancellationToken);
+        Inner.Blobs.ListAsync(prefix, cancellationToken);
 
-    public async ValueTask DisposeAsync()
+    public override async ValueTask DisposeAsync()
     {
         await parentOwner.DisposeAsync();
-        await own.DisposeAsync();
+        await Inner.DisposeAsync();
     }
 }
