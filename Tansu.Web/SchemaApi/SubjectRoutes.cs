@@ -221,12 +221,26 @@ internal sealed class SubjectRoutes(RegistryRequest asked)
         var command = version is null
             ? RegistryCommand.NewDeleteSubject(subject, asked.Call.Is("permanent"))
             : RegistryCommand.NewDeleteVersion(subject, RegistryCall.Version(version), asked.Call.Is("permanent"));
-        var deleted = state.Subjects.ContainsKey(subject)
-            ? ((RegistryReply.RegistryChanged)await asked.SubmitAsync(command)).deleted
-            : throw RegistryRequest.SubjectNotFound(subject);
-        return version is null
-            ? RegistryAnswer.List(deleted)
-            : RegistryAnswer.Of(json => json.WriteNumberValue(deleted[0]));
+        try
+        {
+            var deleted = state.Subjects.ContainsKey(subject)
+                ? ((RegistryReply.RegistryChanged)await asked.SubmitAsync(command)).deleted
+                : throw RegistryRequest.SubjectNotFound(subject);
+            return version is null
+                ? RegistryAnswer.List(deleted)
+                : RegistryAnswer.Of(json => json.WriteNumberValue(deleted[0]));
+        }
+        catch (RegistryException refused) when (refused.Code == RegistryError.ReferenceExists && !MayShow(refused))
+        {
+            throw new RegistryException(
+                refused.Code,
+                "One or more references exist to the schema, from a subject that you may not describe. Ask its owner "
+                + "or an administrator to delete the referring version first.");
+        }
+
+        // The rules know no ACLs, and end their message with the referring subject.
+        bool MayShow(RegistryException refused) => state.Subjects.Keys.Any(other =>
+            refused.Message.EndsWith($" of subject {other}.", StringComparison.Ordinal) && asked.Access.MayRead(other));
     }
 
     /// <summary>Any valid schema is compatible with the latest version of a subject that has none.</summary>

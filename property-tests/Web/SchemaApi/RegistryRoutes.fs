@@ -185,7 +185,7 @@ let tests =
             api.Adds("outer", referring -1, 2, 1)
             api.Adds("outer", referring 1, 2, 1)
             api.Is("GET /subjects/inner/versions/1/referencedby", "[2]")
-            api.Fails("DELETE /subjects/inner", 42206)
+            Expect.stringContains (api.Message("DELETE /subjects/inner", 42206)) "first delete version" "the referrer"
             api.Is("DELETE /subjects/outer", "[1]")
             api.Is("DELETE /subjects/inner", "[1]")
             api.Fails("DELETE /subjects/inner?permanent=true", 42206)
