@@ -15,6 +15,7 @@ let tests () = [
     Tier.ci Simulation.RemoteCoordinators.tests
     JobQueue.background (Tier.ci Simulation.Elasticity.tests)
     JobQueue.background Simulation.Pacing.Grid.tests
+    JobQueue.background Simulation.Sweeps.Sweep.tests
 ]
 
 let commands () =
@@ -31,6 +32,7 @@ let commands () =
         Simulation.RemoteCoordinators.command, Simulation.RemoteCoordinators.check
         Simulation.Elasticity.command, Simulation.Elasticity.check
         Simulation.Pacing.Grid.command, Simulation.Pacing.Grid.checkAll
+        Simulation.Sweeps.Sweep.command, Simulation.Sweeps.Sweep.main
     ]
 
 [<EntryPoint>]
