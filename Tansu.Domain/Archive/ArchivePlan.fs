@@ -18,6 +18,8 @@ type ArchiveLimits = {
     MinGroupBytes: int64
     /// The fewest aborted transactions that leave a partition, since a page takes as much memory as three.
     MinAborted: int
+    /// The most aborted transactions in a page.
+    MaxAborted: int
     /// The memory of the rows at which a new object is full, in bytes.
     MaxBytes: int64
 }
@@ -28,10 +30,6 @@ module ArchivePlan =
     /// Runs are merged up to this size, in bytes.
     [<Literal>]
     let private MaxRunBytes = 2_097_152L
-
-    /// A page lists at most this many aborted transactions.
-    [<Literal>]
-    let private MaxPageCount = 2048
 
     /// The limits of a shard, given the memory for all states.
     let limitsOf (budgetBytes: int64) (shardCount: int) (isMemoryShort: bool) : ArchiveLimits =
@@ -44,6 +42,7 @@ module ArchivePlan =
             MinBytes = min (share / 64L) (16L <<< 20)
             MinGroupBytes = share / (if isMemoryShort then 16L else 4L)
             MinAborted = 8
+            MaxAborted = 2048
             MaxBytes = min (budgetBytes / 8L) (4L <<< 20)
         }
 
@@ -244,11 +243,11 @@ module ArchivePlan =
 
         let contentOf (KeyValue(key: TopicPartition, partition: Partition)) =
             let moved =
-                partition.AbortedTransactions |> Seq.truncate MaxPageCount |> Seq.toArray
+                partition.AbortedTransactions |> Seq.truncate limits.MaxAborted |> Seq.toArray
 
             let replaced =
                 Array.tryLast partition.AbortedPages
-                |> Option.filter (fun page -> page.Count + moved.Length <= MaxPageCount)
+                |> Option.filter (fun page -> page.Count + moved.Length <= limits.MaxAborted)
 
             struct (key, Option.toArray replaced, moved)
 

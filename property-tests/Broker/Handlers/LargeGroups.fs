@@ -45,7 +45,45 @@ let private subscribed (number: int) (matched: string[]) =
     let wishes = { ConsumerState.newcomer.Subscription with Regex = "cdc.*"; Matched = matched }
     ConsumersChanged(ConsumerEvent.Subscribed($"member-{number}", null, wishes))
 
+/// Draws large subscriptions that are equal, or differ in a byte anywhere, or in their length.
+let private drawMetadata (random: Random) =
+    let common =
+        Array.init (GroupMember.SharedMetadataBytes + random.Next 2000) (fun _ -> byte (random.Next 256))
+
+    let places = Array.init 3 (fun _ -> random.Next common.Length)
+
+    fun () ->
+        let place = Array.randomChoiceWith random places
+
+        match random.Next 4 with
+        | 0 -> Array.copy common
+        | 1 -> common[..place]
+        | _ -> Array.updateAt place (common[place] + 1uy) common
+
 let private state = [
+    Check.propertyTimes 30 "members keep their own metadata, and share equal large metadata, also after a snapshot"
+    <| fun (FsCheck.DoNotSize(seed: int)) ->
+        let next = drawMetadata (Random seed)
+
+        let sent =
+            List.init 8 (fun _ -> [| for name in [ "range"; "sticky" ] -> { Name = name; Metadata = next () } |])
+
+        let join world (index, protocols) =
+            GroupGiven.ask (Join { GroupGiven.newcomer $"m{index}" with Protocols = protocols }) world
+
+        let group =
+            GroupGiven.groupOf (List.fold join GroupGiven.nothing (List.indexed sent))
+
+        for one in [ group; throughSnapshot group ] do
+            let kept = [ for joined in one.Members.Values -> joined.Protocols ]
+            Expect.isTrue (kept = sent) "as sent"
+
+            let large =
+                [ for protocols in kept -> protocols[1].Metadata ]
+                |> List.filter (fun bytes -> bytes.Length >= GroupMember.SharedMetadataBytes)
+
+            Expect.equal (distinctObjects large) (List.distinct large).Length "arrays"
+
     testCase "members with different matches share the strings of the names, also after a snapshot"
     <| fun () ->
         let group =

@@ -86,6 +86,9 @@ let tests =
         Outages.tests
         FullState.tests
         IdleClients.tests
+        Thresholds.tests
+        ConsoleLimits.tests
+        HiddenNames.tests
         OffsetsTopic.tests
         testList "fuzz" [ FuzzedRequests.tests; FuzzedStores.tests; FuzzedStrangers.tests ]
     ]

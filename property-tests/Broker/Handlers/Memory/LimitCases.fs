@@ -28,7 +28,7 @@ let private hostTypes () =
     |> Array.collect _.Assembly.GetTypes()
 
 /// The routes of a site. Only the registry's site leaves them to another type.
-let private routesOf (site: Type) =
+let routesOf (site: Type) =
     let owner =
         if site = typeof<Tansu.Web.SchemaApi.RegistrySite> then
             typeof<Tansu.Web.SchemaApi.RegistryApi>

@@ -52,32 +52,6 @@ let private joining = [
         let other = id.Remove(id.Length - 22, 1).Insert(id.Length - 22, "4")
         nothing |> rejoins id |> expectMembers 0 [ id ]
         nothing |> rejoins other |> expectOnly (JoinRefused(UnknownMemberId, other))
-
-    testCase "each member keeps its own metadata, and equal large metadata is stored once"
-    <| fun () ->
-        let least = GroupMember.SharedMetadataBytes
-
-        let marked length index =
-            Array.init length (fun at -> if at = index then 1uy else 0uy)
-
-        let sent = [
-            marked least 0
-            marked least 0
-            marked least 1
-            marked least (least - 1)
-            marked 5000 0
-            marked least 2
-        ]
-
-        let world =
-            completingWith [
-                for index, metadata in List.indexed sent ->
-                    { newcomer $"m{index}" with Protocols = [| { Name = "range"; Metadata = metadata } |] }
-            ]
-
-        let kept = [ for one in (groupOf world).Members.Values -> one.Protocols[0].Metadata ]
-        Expect.equal kept sent "as sent"
-        Expect.isTrue (obj.ReferenceEquals(kept[0], kept[1])) "shared"
 ]
 
 let private leaving = [

@@ -18,9 +18,6 @@ let private none = CancellationToken.None
 let private siteTest name (body: Site -> unit) =
     testCase name (fun () -> using (new Site(10L <<< 20)) body)
 
-/// Long names reach the limit with few items.
-let private longNames (count: int) = [ for index in 1..count -> $"%04d{index}".PadRight(30_000, 'x') ]
-
 let private manyPartitions (site: Site) =
     let names = [ for index in 10..45 -> $"ads.{index}" ]
     site.Must $"""topic create {String.Join(' ', names)} -p 10000"""
@@ -42,34 +39,70 @@ let private manyNames (site: Site) =
     Expect.all outcomes (fun one -> one.Error.Code = ErrorCode.UnknownTopicOrPartition) "from the broker"
     Expect.equal site.Refusals 0 "every message fits"
 
-let private manyGroups (site: Site) =
-    site.Must "topic create t"
-    let names = longNames 360
+/// A broker whose messages are too small for its lists gives the tool what a large broker gives it.
+let private sameInPieces () =
+    let lists (messageBytes: int64) =
+        use site = new Site(messageBytes)
+        let random = Random(int Check.seed)
 
-    for name in names do
-        wait (site.Desk.Ask<_, OffsetCommitResponse>(GroupRequests.commitRequest name "t" [ 0, 0L ], 9))
+        let newName () =
+            String(random.GetItems(ReadOnlySpan("abc".ToCharArray()), random.Next(1, 3000)))
+
+        site.Must "topic create t -p 3"
+
+        wait (site.Desk.Produce("t", [ for partition in 0..2 -> partition, Desk.batch 9 ]))
         |> ignore
 
-    let admin = KafkaAdmin(site.ClientOf "User:root")
-    let listed = wait (admin.ListGroupsAsync([| "empty" |], [||], none))
-    Expect.isTrue ([ for group in listed -> group.GroupId ] = names) "all groups"
-    Expect.isGreaterThan site.Refusals 0 "they do not fit into one response"
-    Expect.all (wait (admin.DeleteGroupsAsync(Array.ofList names, none))) (fun one -> isNull one.Error) "deleted"
+        for round in 1..150 do
+            let commit =
+                GroupRequests.commitRequest (newName ()) "t" [ random.Next 3, random.NextInt64 9L ]
 
-let private manyTransactions (site: Site) =
-    let names = longNames 360
+            wait (site.Desk.Ask<_, OffsetCommitResponse>(commit, 9)) |> ignore
 
-    for name in names do
-        let request =
-            InitProducerIdRequest(TransactionalId = name, TransactionTimeoutMs = 1000)
+            let request =
+                InitProducerIdRequest(TransactionalId = newName (), TransactionTimeoutMs = 1000)
 
-        wait (site.Desk.Ask<_, InitProducerIdResponse>(request, 4)) |> ignore
+            wait (site.Desk.Ask<_, InitProducerIdResponse>(request, 4)) |> ignore
 
-    let listed =
-        wait (KafkaAdmin(site.ClientOf "User:root").ListTransactionsAsync([||], none))
+            if round = 75 then
+                site.Pass(TimeSpan.FromHours 1.0)
+                site.Maintain()
 
-    Expect.isTrue ([ for one in listed -> one.TransactionalId ] = names) "all ids"
-    Expect.isGreaterThan site.Refusals 0 "they do not fit into one response"
+        let admin = KafkaAdmin(site.ClientOf "User:root")
+
+        let counting (read: unit -> string list) =
+            let before = site.Refusals
+            let rows = read ()
+            rows, site.Refusals > before
+
+        List.unzip [
+            counting (fun () -> [
+                for group in wait (admin.ListGroupsAsync([| "empty" |], [||], none)) -> group.GroupId
+            ])
+            counting (fun () -> [
+                for group in (site.Json "group list --lag" |> at "groups").EnumerateArray() -> string group
+            ])
+            counting (fun () -> [
+                for one in wait (admin.ListTransactionsAsync([||], none)) -> $"{one.TransactionalId} {one.ProducerId}"
+            ])
+        ]
+
+    let (whole, wholeWasDivided), (pieces, wasDivided) =
+        lists (1L <<< 30), lists 200_000L
+
+    Expect.equal (wholeWasDivided, wasDivided) ([ false; false; false ], [ true; true; true ]) "divided lists"
+    Expect.all whole (fun rows -> rows.Length > 100) "rows"
+    Expect.isTrue (pieces = whole) "the same rows"
+
+let private batchesAddUp () =
+    let random = Random(int Check.seed)
+
+    let names =
+        List.init (random.Next(2000, 5000)) (fun index -> $"{index}".PadRight(random.Next 5000))
+
+    let batches = List.ofSeq (RequestBatches.Of names)
+    Expect.isGreaterThan batches.Length 1 "requests"
+    Expect.isTrue (List.collect List.ofArray batches = names) "each name once, in its order"
 
 let private manyOffsets (site: Site) =
     site.Must "topic create a b c d e f -p 500"
@@ -112,8 +145,8 @@ let tests =
     testList "lists above a broker's limit" [
         siteTest "topics with more than a million elements of metadata" manyPartitions
         siteTest "more names than one request may have" manyNames
-        Tier.all (siteTest "groups" manyGroups)
-        Tier.all (siteTest "transactional ids" manyTransactions)
+        testCase "groups and transactional ids in pieces are the same as whole" sameInPieces
+        testCase "divided requests have all names" batchesAddUp
         Tier.all (siteTest "the offsets of one group" manyOffsets)
         Tier.all (siteTest "ACLs" manyAcls)
     ]
