@@ -57,10 +57,10 @@ let tests =
         Lakes.tests
         Readers.tests
         TheirData.tests
-        ConsoleApi.tests
-        ConsoleGroups.tests
+        Tier.ci ConsoleApi.tests
+        Tier.ci ConsoleGroups.tests
         HttpPorts.tests
-        ConsoleSchemas.tests
+        Tier.ci ConsoleSchemas.tests
         JobQueue.heavy ConsolePages.tests
         Questions.tests
         Tier.ci Diagnosis.tests

@@ -88,4 +88,4 @@ let private controls = [
     |> control "unreachable means absent" "an empty cluster replaces an existing one" (within 1 1 0)
 ]
 
-let tests = Tier.all (testList "standby pair" (List.map holds allBounds @ controls))
+let tests = Tier.ci (testList "standby pair" (List.map holds allBounds @ controls))
