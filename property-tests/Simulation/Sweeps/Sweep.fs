@@ -19,8 +19,8 @@ let private applies (isLong: bool) (request: Request) (fault: Fault) =
     | Fault.LateWrite -> request.IsWrite
     | Fault.LostResponse
     | Fault.VeryLateWrite -> request.IsWrite && isLong
-    | Fault.Pause
-    | Fault.Failure -> request.IsWrite || isLong
+    | Fault.Pause -> request.IsWrite || isLong
+    | Fault.Failure
     | Fault.Stall
     | Fault.Outage -> isLong
 

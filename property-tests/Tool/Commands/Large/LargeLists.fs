@@ -60,7 +60,7 @@ let private sameInPieces () =
             wait (site.Desk.Ask<_, OffsetCommitResponse>(commit, 9)) |> ignore
 
             let request =
-                InitProducerIdRequest(TransactionalId = newName (), TransactionTimeoutMs = 1000)
+                InitProducerIdRequest(TransactionalId = newName (), TransactionTimeoutMs = 1000 + round)
 
             wait (site.Desk.Ask<_, InitProducerIdResponse>(request, 4)) |> ignore
 
@@ -83,7 +83,8 @@ let private sameInPieces () =
                 for group in (site.Json "group list --lag" |> at "groups").EnumerateArray() -> string group
             ])
             counting (fun () -> [
-                for one in wait (admin.ListTransactionsAsync([||], none)) -> $"{one.TransactionalId} {one.ProducerId}"
+                for one in wait (admin.ListTransactionsAsync([||], none)) ->
+                    $"{one.TransactionalId} {one.TransactionTimeoutMs}"
             ])
         ]
 
@@ -92,7 +93,7 @@ let private sameInPieces () =
 
     Expect.equal (wholeWasDivided, wasDivided) ([ false; false; false ], [ true; true; true ]) "divided lists"
     Expect.all whole (fun rows -> rows.Length > 100) "rows"
-    Expect.isTrue (pieces = whole) "the same rows"
+    Expect.equal (List.map2 (=) pieces whole) [ true; true; true ] "lists with the same rows"
 
 let private batchesAddUp () =
     let random = Random(int Check.seed)
