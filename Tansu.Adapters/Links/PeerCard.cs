@@ -30,6 +30,9 @@ public enum PeerChange
 
     /// <summary>The broker, which may be this one, has become unwell or is well again.</summary>
     Health,
+
+    /// <summary>The set of brokers that are far from the store has changed. The card is this broker's.</summary>
+    Distance,
 }
 
 /// <summary>The fate of a broker that was linked, and is not any more.</summary>

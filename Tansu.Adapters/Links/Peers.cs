@@ -75,6 +75,15 @@ public sealed class Peers : IDisposable
     /// <summary>The linked brokers that are not unwell, and so may be given work.</summary>
     public IEnumerable<Peer> Well => _linked.Where(static peer => !peer.IsUnwell);
 
+    /// <summary>The ids of the brokers, including this one, that leave their work to brokers near the store.</summary>
+    public IReadOnlySet<Guid> Distant { get; internal set; } = new HashSet<Guid>();
+
+    /// <summary>The healthy peers that are not <see cref="Distant"/>.</summary>
+    public IEnumerable<Peer> Near => Well.Where(peer => !Distant.Contains(peer.Card.Id));
+
+    /// <summary>Whether this broker is one of the <see cref="Distant"/> ones.</summary>
+    public bool IsDistant => Distant.Contains(Self.Id);
+
     /// <summary>Whether the first attempt to connect to any broker is in progress.</summary>
     public bool IsConnecting => _contacts.HasFirstDial();
 
@@ -175,6 +184,9 @@ public sealed class Peers : IDisposable
         Array.ForEach(Stop(), static link => link.Peer.Close());
         _timer.Dispose();
     }
+
+    /// <summary>Raises <see cref="Changed"/> after a change of <see cref="Distant"/>.</summary>
+    internal void AnnounceDistance() => Changed?.Invoke(Self, PeerChange.Distance);
 
     /// <summary>Whether a broker is linked or gone, so that it appends no entries by itself.</summary>
     internal bool IsLinkedOrGone(Guid id) => Find(id) is not null || FindLost(id) is { IsGone: true };

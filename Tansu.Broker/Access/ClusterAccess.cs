@@ -66,6 +66,9 @@ internal sealed class ClusterAccess(
     /// <inheritdoc cref="Cluster.Nodes"/>
     public LiveNodes Nodes => Cluster.Nodes;
 
+    /// <summary>Whether this broker leaves its roles to brokers near the store.</summary>
+    public bool IsDistant => Cluster.Peers is { IsDistant: true };
+
     /// <inheritdoc cref="Cluster.NodesBehind"/>
     public LiveNodes NodesBehind(string listener) => Cluster.NodesBehind(listener);
 

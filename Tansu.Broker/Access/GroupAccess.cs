@@ -7,7 +7,8 @@ using Tansu.Engine;
 namespace Tansu.Broker.Access;
 
 /// <summary>Finds consumer groups for a request.</summary>
-internal sealed class GroupAccess(BrokerAccess common) : CoordinatorAccess(common)
+internal sealed class GroupAccess(BrokerAccess common, Func<RequestContext, bool>? movesCoordinator = null)
+    : CoordinatorAccess(common)
 {
     /// <summary>Finds the shard of a consumer group, which need not exist.</summary>
     public (ClusterShard? Shard, ErrorCode Error) FindGroup(
@@ -29,10 +30,16 @@ internal sealed class GroupAccess(BrokerAccess common) : CoordinatorAccess(commo
     }
 
     /// <summary>Finds the shard of a member's group, unless the member must move to another coordinator.</summary>
-    public (ClusterShard? Shard, ErrorCode Error) Coordinate(RequestContext context, string groupId)
+    /// <param name="context">The request.</param>
+    /// <param name="groupId">The group.</param>
+    /// <param name="mayMove">Whether the client hides a rejection of this request from its application.</param>
+    public (ClusterShard? Shard, ErrorCode Error) Coordinate(
+        RequestContext context, string groupId, bool mayMove = false)
     {
         var found = FindGroup(context, Operation.Read, groupId);
-        return found.Shard is not null && context.Connection.Handover.TryRedirectMember()
+        return found.Shard is not null
+            && (context.Connection.Handover.TryRedirectMember()
+                || (mayMove && movesCoordinator?.Invoke(context) == true))
             ? (null, ErrorCode.NotCoordinator)
             : found;
     }

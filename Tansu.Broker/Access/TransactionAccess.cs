@@ -7,7 +7,8 @@ using Tansu.Engine.Transactions;
 namespace Tansu.Broker.Access;
 
 /// <summary>Finds transactional ids for a request, and hands out producer ids.</summary>
-internal sealed class TransactionAccess(BrokerAccess common) : CoordinatorAccess(common)
+internal sealed class TransactionAccess(BrokerAccess common, Func<RequestContext, bool> movesCoordinator)
+    : CoordinatorAccess(common)
 {
     /// <summary>Finds the coordinator of a transactional id, which need not exist.</summary>
     public (TransactionCoordinator? Coordinator, ErrorCode Error) FindTransaction(
@@ -21,7 +22,7 @@ internal sealed class TransactionAccess(BrokerAccess common) : CoordinatorAccess
         RequestContext context, string transactionalId)
     {
         var found = FindTransaction(context, Operation.Write, transactionalId);
-        return found.Coordinator is not null && context.Connection.Handover.TryRedirect()
+        return found.Coordinator is not null && (context.Connection.Handover.TryRedirect() || movesCoordinator(context))
             ? (null, ErrorCode.NotCoordinator)
             : found;
     }

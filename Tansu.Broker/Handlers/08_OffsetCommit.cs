@@ -51,7 +51,9 @@ internal sealed class OffsetCommitHandler(
         bool byId,
         TaskCompletionSource? submitted)
     {
-        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId);
+        // Members move with their heartbeats, which other consumers do not send.
+        var mayMove = request.MemberId.Length == 0 && !context.Connection.Has(Quirk.NeverRetriesCommits);
+        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId, mayMove);
         if (shard is null)
         {
             return Respond(request, () => denied);

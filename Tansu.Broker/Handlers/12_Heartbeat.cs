@@ -12,7 +12,7 @@ internal sealed class HeartbeatHandler(GroupAccess broker) : Handler<HeartbeatRe
         RequestContext context,
         HeartbeatRequest request)
     {
-        var (shard, denied) = broker.Coordinate(context, request.GroupId);
+        var (shard, denied) = broker.Coordinate(context, request.GroupId, mayMove: true);
         if (shard is not null && request.GroupId.Length == 0)
         {
             return new HeartbeatResponse { ErrorCode = ErrorCode.InvalidGroupId };

@@ -25,7 +25,7 @@ internal sealed class ConsumerGroupHeartbeatHandler(GroupAccess groupAccess, Sub
         ConsumerGroupHeartbeatRequest request)
     {
         groupAccess.Messages.CheckGroupData(context);
-        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId);
+        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId, mayMove: true);
         if (shard is null)
         {
             return Refuse(denied, null);

@@ -35,7 +35,7 @@ internal sealed class StreamsGroupHeartbeatHandler(GroupAccess groupAccess, Subs
         StreamsGroupHeartbeatRequest request)
     {
         groupAccess.Messages.CheckGroupData(context);
-        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId);
+        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId, mayMove: true);
         if (shard is null)
         {
             return Refuse(denied, null);

@@ -18,15 +18,15 @@ internal static class HandlerList
         var access = AccessWiring.CommonOf(broker);
         var topics = new TopicAccess(access);
         var records = AccessWiring.RecordsOf(broker);
-        var groups = new GroupAccess(access);
+        var cluster = AccessWiring.ClusterOf(broker);
+        var leaders = new LeaderWatch(cluster, topics);
+        var groups = new GroupAccess(access, leaders.MovesCoordinator);
         var subscriptions = new SubscriptionAccess(access);
         var shares = new ShareAccess(access, broker.Cluster.Shares);
-        var transactions = new TransactionAccess(access);
-        var cluster = AccessWiring.ClusterOf(broker);
+        var transactions = new TransactionAccess(access, leaders.MovesCoordinator);
         var operations = AccessWiring.OperationsOf(broker, surveyor);
         var watches = new ProducerWatches(
             broker.Settings, broker.AliasGrants, broker.Advice, cluster.NodesFor, broker.IsStoreSlow);
-        var leaders = new LeaderWatch(cluster, topics);
         var hints = new LeaderHints(cluster, topics);
         broker.DetachConnections += watches.DetachConnections;
         broker.DetachConnections += shares.Sessions.DetachConnections;

@@ -28,6 +28,8 @@ internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
 
     private TimeSpan Now => topics.TimeProvider.GetElapsedTime(0);
 
+    private bool IsDistant => cluster.IsDistant;
+
     /// <summary>The moves of a request's connection; null if its client must not be moved.</summary>
     public LeaderMoves? MovesOf(RequestContext context)
     {
@@ -45,6 +47,12 @@ internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
 
         return moves;
     }
+
+    /// <summary>
+    /// Whether to send a client to its coordinator near the store. Clients keep a coordinator until it rejects them.
+    /// </summary>
+    public bool MovesCoordinator(RequestContext context) =>
+        IsDistant && MovesOf(context)?.TryRedirect(static leaders => leaders.HasNoRoleHere) is not null;
 
     /// <summary>
     /// Whether a request must be rejected whole, so that its client forgets a node that has left since its previous
@@ -98,7 +106,7 @@ internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
             _nodesByListener[listener] = all = cluster.NodesBehind(listener);
         }
 
-        if (!all.IsSpread || all.Candidates.Length == 1)
+        if (!all.IsSpread || all.Serving.Length == 1)
         {
             return null;
         }
@@ -121,7 +129,8 @@ internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
             var nodes = cluster.Nodes;
             var before = _stability;
             _observedAt = Now;
-            _stability = Balancing.observe(Now, nodes.IsSpread ? nodes.Candidates : [cluster.Self.Id], before);
+            _stability = Balancing.observe(Now, nodes.IsSpread ? nodes.Serving : [cluster.Self.Id], before);
+            _stability = Balancing.observeDistant(Now, nodes.Serving.Except(nodes.Candidates), _stability);
             if (_stability != before || Now - _cachedAt > CacheTime)
             {
                 _cachedAt = Now;
@@ -137,6 +146,8 @@ internal sealed class LeaderWatch(ClusterAccess cluster, TopicAccess topics)
         : ISettledLeaders
     {
         private readonly Lock _lock = new();
+
+        public bool HasNoRoleHere => watch.IsDistant && !nodes.Candidates.Contains(ownId);
 
         public bool IsCurrent() => watch.Observe() == change;
 

@@ -20,7 +20,7 @@ internal sealed class PartitionLeaders(TopicAccess broker, LiveNodes nodes)
     public int Epoch { get; } = broker.LeaderEpoch;
 
     /// <summary>The leader's id.</summary>
-    public int Of(Topic topic, int partition) => nodes.Candidates is [var only] ? only
+    public int Of(Topic topic, int partition) => nodes.Serving is [var only] ? only
         : PreferredOf(topic, partition) is [var preferred, ..] ? preferred
         : LeadersIn(nodes, topic)[partition];
 
@@ -85,7 +85,7 @@ internal sealed class PartitionLeaders(TopicAccess broker, LiveNodes nodes)
     }
 
     private int[] PreferredOf(Topic topic, int partition) =>
-        PreferredReplicas.among(_ids, nodes.Candidates, topic, partition);
+        PreferredReplicas.among(_ids, nodes.Serving, topic, partition);
 
     private int[] LeadersIn(LiveNodes among, Topic topic)
     {

@@ -5,6 +5,9 @@ namespace Tansu.Broker.Network;
 /// <summary>The leaders that a connection's client would find in Metadata, once they have settled.</summary>
 internal interface ISettledLeaders
 {
+    /// <summary>Whether this broker is far from the store, and the client's roles are all elsewhere.</summary>
+    bool HasNoRoleHere { get; }
+
     /// <summary>Checks again that no node has joined or left.</summary>
     bool IsCurrent();
 
@@ -79,7 +82,7 @@ internal sealed class LeaderMoves(TimeProvider clock)
         }
     }
 
-    /// <summary>Begins a round if a fetched partition has moved, and returns the leaders; otherwise null.</summary>
+    /// <summary>Begins a round if a leader or coordinator has moved, and returns the leaders; otherwise null.</summary>
     public ISettledLeaders? TryRedirect(Func<ISettledLeaders, bool> hasMoved)
     {
         lock (_lock)
@@ -120,7 +123,8 @@ internal sealed class LeaderMoves(TimeProvider clock)
     {
         lock (_lock)
         {
-            var maxRounds = !mayHaveAliases ? MaxRounds : _hasSeenChange ? 1 : 0;
+            var maxRounds = !mayHaveAliases || _leaders is { HasNoRoleHere: true } ? MaxRounds
+                : _hasSeenChange ? 1 : 0;
             if (MayBegin(maxRounds) && _leaders!.IsElsewhere(topic, partition, "") && TryBegin())
             {
                 _told = [];

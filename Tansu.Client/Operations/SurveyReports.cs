@@ -12,6 +12,9 @@ internal sealed record SurveyReport
 
     public LostBrokerReport[] Lost { get; set; } = [];
 
+    /// <summary>Brokers up to 0.9.0 report none.</summary>
+    public RoundTripReport[] RoundTrips { get; set; } = [];
+
     public WarningReport[] Warnings { get; set; } = [];
 
     public ProblemReport[] Problems { get; set; } = [];
@@ -69,6 +72,9 @@ internal sealed record ProblemReport(string Kind, string Text, string Cure)
 
 /// <summary>A broker that left without a graceful shutdown. Its state is crashed or unresponsive.</summary>
 internal sealed record LostBrokerReport(string Broker, string State, long SinceMs);
+
+/// <summary>The time of a broker's small writes. A distant broker leaves its roles to those near the store.</summary>
+internal sealed record RoundTripReport(string Broker, double Ms, bool Distant);
 
 /// <summary>A line of a broker's log. Its level is warning or error.</summary>
 internal sealed record WarningReport(string Broker, long TimeMs, string Level, string Text);

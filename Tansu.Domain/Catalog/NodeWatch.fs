@@ -1,6 +1,7 @@
 namespace Tansu.Domain
 
 open System
+open Tansu.Domain.Writers
 
 /// The latest change of a node's lease.
 [<RequireQualifiedAccess; NoComparison; NoEquality>]
@@ -40,6 +41,8 @@ type NodeWatch = internal {
     /// The rack of each peer. A disconnected node stays until it renews, so a crash moves only its own partitions.
     Peers: Map<int, string | null>
     UnhealthySince: Map<int, TimeSpan>
+    /// The nodes that are far from the store. A disconnected one stays, or it would get clients when it fails.
+    Distant: Map<int, Nearness>
     /// The first and the last time that a broker without a connection has appended records.
     UnconnectedWrites: struct (TimeSpan * TimeSpan) option
 }
@@ -49,9 +52,13 @@ type NodeWatch = internal {
 type NodeRoles = {
     Advertised: Node[]
     /// The ids of the nodes that may be leaders, coordinators or the controller.
+    Serving: int[]
+    /// The serving nodes near the store, which have these roles for clients without a zone.
     Candidates: int[]
     /// The ids of the nodes that may maintain shards and tables. Brokers agree on them even without connections.
     Maintainers: int[]
+    /// The maintainers near the store, which are preferred.
+    NearMaintainers: int[]
     /// Whether the roles are spread by partition and by group, instead of by shard.
     IsSpread: bool
 }
@@ -84,6 +91,7 @@ module NodeWatch =
         Connected = Set.empty
         Peers = Map.empty
         UnhealthySince = Map.empty
+        Distant = Map.empty
         UnconnectedWrites = None
     }
 
@@ -226,6 +234,18 @@ module NodeWatch =
 
         { watch with UnhealthySince = Array.fold add watch.UnhealthySince brokers }
 
+    /// Takes in the node and the nearness of each healthy broker. A node is as near as its nearest broker.
+    let learnNearness (brokers: struct (int * Nearness)[]) watch =
+        let add (distant: Map<int, Nearness>) (struct (id, nearness)) =
+            match nearness with
+            | Nearness.Near -> distant.Remove id
+            | _ -> distant.Add(id, nearness)
+
+        let nearestLast =
+            brokers |> Array.sortBy (fun (struct (_, nearness)) -> -int nearness)
+
+        { watch with Distant = Array.fold add watch.Distant nearestLast }
+
     /// Whether nodes at other addresses are live.
     let hasLiveOthers now watch = not (liveOthers now watch).IsEmpty
 
@@ -299,10 +319,24 @@ module NodeWatch =
 
         let serving = if skipsUnconnected then connected else others
 
+        let servingIds = usable serving |> Array.map _.Id
+        let maintainers = usable others |> Array.map _.Id
+
+        let preferNear isDistant (ids: int[]) =
+            match Array.filter (isDistant >> not) ids with
+            | [||] -> ids
+            | near -> near
+
+        let leavesMaintenance id =
+            watch.Distant.TryFind id |> Option.contains Nearness.DistantForAll
+            && (id = self.Node.Id || watch.Connected.Contains id)
+
         {
             Advertised = usable live
-            Candidates = usable serving |> Array.map _.Id
-            Maintainers = usable others |> Array.map _.Id
+            Serving = servingIds
+            Candidates = preferNear watch.Distant.ContainsKey servingIds
+            Maintainers = maintainers
+            NearMaintainers = preferNear leavesMaintenance maintainers
             IsSpread = not serving.IsEmpty && (isWithdrawn || List.forall (isPeer watch) serving)
         }
 

@@ -7,6 +7,10 @@ open System
 type Stability = internal {
     /// The time at which each broker joined; none for the brokers of the first observation.
     JoinedAt: Map<int, TimeSpan option>
+    /// The brokers that get only the clients of their own zones.
+    Distant: Set<int>
+    /// The end of the time in which clients return from brokers that have become distant.
+    ReturningUntil: TimeSpan
     Changes: int
     Departures: int
     ChangedAt: TimeSpan
@@ -28,6 +32,8 @@ module Balancing =
     /// The state before the first observation.
     let unobserved () = {
         JoinedAt = Map.empty
+        Distant = Set.empty
+        ReturningUntil = TimeSpan.MinValue
         Changes = 0
         Departures = 0
         ChangedAt = TimeSpan.Zero
@@ -55,8 +61,11 @@ module Balancing =
         let flaps =
             (if isRemembered then state.Flaps else 0) + (if hasFlapped then 1 else 0)
 
+        // Near brokers come back one by one, and the later ones must not keep clients at a distant broker.
+        let isDelayed = joined && now >= state.ReturningUntil
+
         let waitSeconds =
-            min refreshSeconds (settleSeconds * 3.0 ** float (if joined then flaps else 0))
+            min refreshSeconds (settleSeconds * 3.0 ** float (if isDelayed then flaps else 0))
 
         let sinceOfNew = if state.Changes = 0 then None else Some now
 
@@ -65,12 +74,29 @@ module Balancing =
         else
             {
                 JoinedAt = Map [ for id in brokers -> id, defaultArg (state.JoinedAt.TryFind id) sinceOfNew ]
+                Distant = state.Distant
+                ReturningUntil = state.ReturningUntil
                 Changes = state.Changes + 1
                 Departures = state.Departures + left.Count
                 ChangedAt = now
                 SettledAt = now + TimeSpan.FromSeconds waitSeconds
                 Flaps = flaps
                 FlappedAt = if hasFlapped then now else state.FlappedAt
+            }
+
+    /// Takes in the present brokers that are far from the store. A change of them is neither a departure nor a flap.
+    let observeDistant (now: TimeSpan) (brokers: int seq) state =
+        let distant = Set.ofSeq brokers
+
+        if distant = state.Distant then
+            state
+        else
+            {
+                state with
+                    Distant = distant
+                    ReturningUntil = now + TimeSpan.FromSeconds(4.0 * settleSeconds)
+                    Changes = state.Changes + 1
+                    SettledAt = now + TimeSpan.FromSeconds settleSeconds
             }
 
     /// The number of changes so far, which identifies the present set of brokers.

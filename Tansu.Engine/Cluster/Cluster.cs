@@ -56,7 +56,9 @@ public sealed class Cluster : IAsyncDisposable
     private readonly bool _savesFinalSnapshots;
     private readonly CalendarWatch _calendarWatch;
     private readonly NewCopy? _newCopy;
+    private readonly Func<TimeSpan> _recentWrite;
     private IDisposable? _signals;
+    private DistanceWatch? _distance;
 
     private Cluster(OpenedLogs logs, ClusterOptions options)
     {
@@ -68,6 +70,7 @@ public sealed class Cluster : IAsyncDisposable
         (StateBudget, Peers) = (logs.ReplicaOptions.StateBudget, logs.ReplicaOptions.Peers);
         (MaxCatalogAge, NodeLeaseTime) = (store.Limits.MaxCatalogAge, options.LeaseIn(store));
         ProduceWindow = ProduceWindow.For(logs.ReplicaOptions);
+        _recentWrite = () => logs.ReplicaOptions.EntrySize.RoundTrip;
         _runner = new JobRunner(options);
         var claimLease = ShardOpener.ClaimLease(options.PassInterval);
         _calendar = new(identity.CreatedAtMs, options.PassInterval, claimLease, options.ErasePeriod);
@@ -157,6 +160,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>Says whether this broker is unwell; null if it has no port for links.</summary>
     public BrokerHealth? Health { get; }
+
+    /// <summary>The time of a small write: the shortest probe, or else the recent minimum; zero if unknown.</summary>
+    public TimeSpan StoreRoundTrip => _distance?.ToStore is { Ticks: > 0 } probed ? probed : _recentWrite();
 
     /// <summary>Detects failures of the log store; null if its requests are not measured.</summary>
     public StoreMonitor? LogStoreMonitor { get; }
@@ -748,6 +754,10 @@ public sealed class Cluster : IAsyncDisposable
             {
                 new NodeLinks(Peers, _catalog, _nodes, _nodeLease, _options.TimeProvider).Start();
                 Health?.Start(_runner, cuts);
+                var probes = new StoredKeys(store.FirstBlobs, store.FirstBlobs, _options.TimeProvider);
+                _distance = new(
+                    Peers, _nodes, probes, _recentWrite, _options.TimeProvider, _runner.Stopping(Stage.Lease));
+                _distance.Start();
             }
 
             Peers.Changed += LostBrokers.OnChanged;

@@ -55,7 +55,7 @@ public sealed record TableHealth(
             topic,
             LakeRules.configOf(configs),
             report,
-            LakeRules.writerOf(catalog, nodes.Maintainers, topic).TryGet(out var writer) ? writer : null,
+            nodes.TableWriterOf(catalog, topic),
             lag,
             expired,
             LakeRules.behindMs(catalog, nowMs, topic),

@@ -173,9 +173,8 @@ internal sealed class TableKeeper : IAsyncDisposable
             return [];
         }
 
-        var live = _nodes.Live.Maintainers;
-        return Array.FindAll(
-            _tables, table => LakeRules.writerOf(catalog, live, table.Topic).TryGet(out var id) && id == _options.NodeId);
+        var live = _nodes.Live;
+        return Array.FindAll(_tables, table => live.TableWriterOf(catalog, table.Topic) == _options.NodeId);
     }
 
     /// <summary>Reads the shards of the tables once in a commit interval. A lone broker knows all records.</summary>
@@ -201,5 +200,7 @@ internal sealed class TableKeeper : IAsyncDisposable
     /// <summary>Whether a linked broker behind the same address goes first for this table.</summary>
     private bool IsOnStandby(Topic topic) => _peers is { } peers && peers.Linked.Any(peer =>
         peer.Card.NodeId == _options.NodeId
-        && Placement.hashOf($"{topic.Name}/{peer.Card.Id}") > Placement.hashOf($"{topic.Name}/{peers.Self.Id}"));
+        && (peers.Distant.Contains(peer.Card.Id) == peers.IsDistant
+            ? Placement.hashOf($"{topic.Name}/{peer.Card.Id}") > Placement.hashOf($"{topic.Name}/{peers.Self.Id}")
+            : peers.IsDistant));
 }

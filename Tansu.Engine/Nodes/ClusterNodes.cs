@@ -22,10 +22,13 @@ internal sealed class ClusterNodes(Node self, NodeRegistry registry, CatalogLog 
         }
     }
 
-    /// <summary>Whether this node runs a shard's passes and timeouts.</summary>
-    public bool Keeps(int shard) => Live.HousekeeperOf(shard).Id == self.Id;
+    /// <summary>Whether another broker behind this node's address is in a region nearer to the store.</summary>
+    public bool HasNearerBroker { get; set; }
 
-    /// <summary>Chooses the shards that this node <see cref="Keeps"/>.</summary>
+    /// <summary>Whether this broker runs a shard's passes and timeouts.</summary>
+    public bool Keeps(int shard) => !HasNearerBroker && Live.HousekeeperOf(shard).Id == self.Id;
+
+    /// <summary>Chooses the shards that this node maintains.</summary>
     public ClusterShard[] KeptOf(ClusterShard[] shards)
     {
         var live = Live;

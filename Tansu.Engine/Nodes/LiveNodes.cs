@@ -1,5 +1,6 @@
 using System.Collections.ObjectModel;
 using Tansu.Domain;
+using Tansu.Log;
 
 namespace Tansu.Engine.Nodes;
 
@@ -13,7 +14,11 @@ namespace Tansu.Engine.Nodes;
 /// <param name="Maintainers">Ids of the nodes that may maintain shards and tables, even if unconnected.</param>
 public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int ShardCount, int[] Maintainers)
 {
-    private readonly Lazy<int[]> _ofShards = new(() => Placement.leaders(ShardCount, Maintainers));
+    /// <summary>The candidates and the distant nodes, which serve only their zones and manual assignments.</summary>
+    public int[] Serving { get; init; } = Candidates;
+
+    /// <summary>The maintainers near the store; all of them in one region.</summary>
+    public int[] NearMaintainers { get; init; } = Maintainers;
 
     /// <summary>
     /// Whether this broker is linked with all other candidates. Roles are then spread by partition, by group and
@@ -32,10 +37,19 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
 
     /// <summary>The racks among which a client can choose, in order; none if leaders are not spread.</summary>
     public IEnumerable<string> Zones =>
-        IsSpread ? Candidates.Select(RackOf).OfType<string>().Distinct().Order(StringComparer.Ordinal) : [];
+        IsSpread ? Serving.Select(RackOf).OfType<string>().Distinct().Order(StringComparer.Ordinal) : [];
 
     /// <summary>The node named to clients as controller.</summary>
     public Node Controller => Find(Placement.controller(Candidates));
+
+    private int[] OfShards => field ??= Placement.leaders(ShardCount, NearMaintainers);
+
+    /// <summary>The node that writes a topic's table, near the store if one has its lake; null if none has.</summary>
+    public int? TableWriterOf(CatalogState catalog, Topic topic) =>
+        LakeRules.writerOf(catalog, NearMaintainers, topic).TryGet(out var id)
+        || LakeRules.writerOf(catalog, Maintainers, topic).TryGet(out id)
+            ? id
+            : null;
 
     /// <summary>The node that runs a shard's passes and timeouts, reports its metrics and lists its groups.</summary>
     public Node HousekeeperOf(int shard) => Find(OfShard(shard));
@@ -58,15 +72,10 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
     /// The nodes as a client in this zone is told them: all are listed, but only those of the zone have roles. Returns
     /// the same nodes if the zone is not among <see cref="Zones"/>.
     /// </summary>
-    public LiveNodes InZone(string? zone) => zone is not null && Zones.Contains(zone)
-        ? new LiveNodes(All, Array.FindAll(Candidates, id => RackOf(id) == zone), ShardCount, Maintainers)
-        {
-            IsSpread = true,
-            JustLeft = JustLeft,
-            Racks = Racks,
-            Zone = zone,
-        }
-        : this;
+    public LiveNodes InZone(string? zone) =>
+        zone is not null && IsSpread && Array.FindAll(Serving, id => RackOf(id) == zone) is [_, ..] inZone
+            ? this with { Candidates = inZone, Serving = inZone, Zone = zone }
+            : this;
 
     /// <summary>
     /// Lists nodes that share an address as one. KafkaJS and older librdkafka cannot tell such nodes apart, and no
@@ -77,30 +86,24 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
     {
         var groups = All.ToLookup(static node => (node.Host, node.Port));
         var all = new SortedList<int, Node>();
-        var candidates = new SortedSet<int>();
-        var maintainers = new SortedSet<int>();
+        var listedIds = new Dictionary<int, int>();
         var racks = new Dictionary<int, string?>(Racks);
         foreach (var group in groups)
         {
             var listed = standIn(group);
             int[] ids = [.. group.Select(static node => node.Id)];
-            var inUse = ids.Intersect(Candidates).ToList();
+            var inUse = ids.Intersect(Serving).ToList();
             var ownRacks = (inUse.Count > 0 ? inUse : [.. ids]).Select(RackOf).ToHashSet();
             all[listed.Id] = listed;
             racks[listed.Id] = ownRacks.Count == 1 ? ownRacks.First() : null;
-            if (inUse.Count > 0)
-            {
-                candidates.Add(listed.Id);
-            }
-
-            if (ids.Intersect(Maintainers).Any())
-            {
-                maintainers.Add(listed.Id);
-            }
+            Array.ForEach(ids, id => listedIds[id] = listed.Id);
         }
 
-        return new LiveNodes([.. all.Values], [.. candidates], ShardCount, [.. maintainers])
+        int[] Listed(int[] ids) => [.. ids.Select(id => listedIds[id]).Distinct().Order()];
+        return new LiveNodes([.. all.Values], Listed(Candidates), ShardCount, Listed(Maintainers))
         {
+            Serving = Listed(Serving),
+            NearMaintainers = Listed(NearMaintainers),
             IsSpread = IsSpread,
             JustLeft = [.. JustLeft.Where(node => !groups.Contains((node.Host, node.Port)))],
             Racks = racks,
@@ -112,14 +115,15 @@ public sealed record LiveNodes(IReadOnlyList<Node> All, int[] Candidates, int Sh
         IsSpread == other.IsSpread
         && Candidates.SequenceEqual(other.Candidates)
         && All.Select(static node => node.Id).SequenceEqual(other.All.Select(static node => node.Id))
-        && Candidates.Select(RackOf).SequenceEqual(other.Candidates.Select(other.RackOf));
+        && Serving.SequenceEqual(other.Serving)
+        && Serving.Select(RackOf).SequenceEqual(other.Serving.Select(other.RackOf));
 
     /// <summary>Whether clients are told of this node.</summary>
     public bool Contains(int nodeId) => All.Any(node => node.Id == nodeId);
 
     /// <summary>The node of a shard, which may have been added since this moment.</summary>
     private int OfShard(int shard) =>
-        (shard < ShardCount ? _ofShards.Value : Placement.leaders(shard + 1, Maintainers))[shard];
+        (shard < ShardCount ? OfShards : Placement.leaders(shard + 1, NearMaintainers))[shard];
 
     private Node Find(int nodeId) => All.First(node => node.Id == nodeId);
 }

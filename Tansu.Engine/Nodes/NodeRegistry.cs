@@ -1,5 +1,6 @@
 using Microsoft.FSharp.Collections;
 using Tansu.Domain;
+using Tansu.Domain.Writers;
 
 namespace Tansu.Engine.Nodes;
 
@@ -63,6 +64,10 @@ public sealed class NodeRegistry(NodeWatch initial, TimeProvider clock)
     public void LearnHealth(IEnumerable<(int NodeId, bool IsUnwell)> brokers) =>
         Change(watch => NodeWatchModule.learnHealth(Now, [.. brokers], watch));
 
+    /// <inheritdoc cref="NodeWatchModule.learnNearness"/>
+    public void LearnNearness(IEnumerable<(int NodeId, Nearness Nearness)> brokers) =>
+        Change(watch => NodeWatchModule.learnNearness([.. brokers], watch));
+
     /// <inheritdoc cref="NodeWatchModule.leftBeside"/>
     public IEnumerable<Node> LeftBeside(int nodeId) => NodeWatchModule.leftBeside(Now, nodeId, _watch);
 
@@ -83,6 +88,8 @@ public sealed class NodeRegistry(NodeWatch initial, TimeProvider clock)
         var roles = NodeWatchModule.roles(now, IsWithdrawn, IsLeaving, watch);
         return new LiveNodes(roles.Advertised, roles.Candidates, ShardCount, roles.Maintainers)
         {
+            Serving = roles.Serving,
+            NearMaintainers = roles.NearMaintainers,
             IsSpread = roles.IsSpread,
             JustLeft = NodeWatchModule.justLeft(now, roles.Advertised, watch),
             Racks = NodeWatchModule.racks(Rack, watch),

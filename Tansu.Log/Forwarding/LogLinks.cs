@@ -88,7 +88,7 @@ internal sealed class LogLinks<TState, TCommand, TEvent, TReply>(
     }
 
     /// <summary>
-    /// Takes the writer's messages, and deals with a writer that is lost. True if the loop must append a fence.
+    /// Takes the writer's messages, and deals with a lost or distant writer. True if the loop must append a fence.
     /// </summary>
     public async ValueTask<bool> HearAsync()
     {
@@ -121,7 +121,7 @@ internal sealed class LogLinks<TState, TCommand, TEvent, TReply>(
             }
         }
 
-        return step == SessionStep.Fence;
+        return step == SessionStep.Fence || router.Writing.TryClaim(router.Writer);
     }
 
     /// <summary>Fails all that waits for the writer, and returns other brokers' commands.</summary>

@@ -22,6 +22,9 @@ internal sealed class WriterSide<TCommand, TReply>(
     /// <summary>A connection with fewer queued bytes keeps up with the writer.</summary>
     private const int IdleBytes = 256 * 1024;
 
+    /// <summary>The appends with which a broker tries to take a log from a distant writer, before it pauses.</summary>
+    private const int ClaimsInARow = 3;
+
     /// <summary>A broker gets records for this long after it has asked for them.</summary>
     private static readonly TimeSpan WishLasts = TimeSpan.FromSeconds(10);
 
@@ -42,6 +45,7 @@ internal sealed class WriterSide<TCommand, TReply>(
     private int _readers;
     private int _cleanUpAt = 64;
     private long _passedOnAt = options.TimeProvider.GetTimestamp();
+    private (long At, int Count) _claims;
     private volatile int _count;
     private bool _isClosed;
 
@@ -124,25 +128,26 @@ internal sealed class WriterSide<TCommand, TReply>(
     /// <summary>
     /// Returns the waiting commands of the broker that should write this log (<see
     /// cref="ReplicaOptions.WriterPlace"/>). That broker then appends them itself, and so becomes the writer if the
-    /// loop pauses. False if none were returned.
+    /// loop pauses. A distant writer returns those of any near broker. False if none were returned.
     /// </summary>
     public bool TryPassOn()
     {
         var clock = options.TimeProvider;
-        if (options.WriterPlace == 0 || !HasCommands || clock.GetElapsedTime(_passedOnAt) < options.PassOnEvery)
+        if (!HasCommands
+            || (options.WriterPlace == 0 && !peers.IsDistant)
+            || clock.GetElapsedTime(_passedOnAt) < options.PassOnEvery)
         {
             return false;
         }
 
-        Guid[] brokers = [.. peers.Well.Select(static peer => peer.Card.Id).Append(peers.Self.Id)];
-        var wanted = Sessions.writerAt(options.WriterPlace, brokers);
+        Guid[] wanted = peers.IsDistant ? [.. peers.Near.Select(static peer => peer.Card.Id)] : [WantedWriter()];
         List<ForwardedCommand<TCommand, TReply>> returned;
         lock (_lock)
         {
             returned =
             [
                 .. _waiting.SelectMany(static commands => commands.Cast<ForwardedCommand<TCommand, TReply>>())
-                    .Where(forwarded => forwarded.Session.Peer.Card is { IsOlder: false } card && card.Id == wanted),
+                    .Where(one => one.Session.Peer.Card is { IsOlder: false } card && wanted.Contains(card.Id)),
             ];
         }
 
@@ -151,8 +156,28 @@ internal sealed class WriterSide<TCommand, TReply>(
             forwarded.Return();
         }
 
-        _passedOnAt = returned.Count > 0 || wanted == peers.Self.Id ? clock.GetTimestamp() : _passedOnAt;
+        _passedOnAt = returned.Count > 0 || wanted.Contains(peers.Self.Id) ? clock.GetTimestamp() : _passedOnAt;
         return returned.Count > 0;
+    }
+
+    /// <summary>
+    /// Whether to append a fence, which takes the log from a distant writer even if this broker has no commands. The
+    /// first try loses against a busy writer, since the news of its entries is a round trip old.
+    /// </summary>
+    public bool TryClaim(Peer? writer)
+    {
+        if (writer is null || !peers.Distant.Contains(writer.Card.Id)
+            || peers.IsDistant || peers.IsUnwell || _isClosed || WantedWriter() != peers.Self.Id)
+        {
+            return false;
+        }
+
+        if (_claims.Count == 0 || options.TimeProvider.GetElapsedTime(_claims.At) >= options.PassOnEvery)
+        {
+            _claims = (options.TimeProvider.GetTimestamp(), 0);
+        }
+
+        return ++_claims.Count <= ClaimsInARow;
     }
 
     /// <summary>Returns the waiting commands and all later ones to their brokers.</summary>
@@ -243,6 +268,9 @@ internal sealed class WriterSide<TCommand, TReply>(
             forwarded.Message = null;
         }
     }
+
+    private Guid WantedWriter() =>
+        Sessions.writerAt(options.WriterPlace, [.. peers.Near.Select(static peer => peer.Card.Id), peers.Self.Id]);
 
     private void Enqueue(List<PendingCommand<TCommand, TReply>> commands)
     {

@@ -66,6 +66,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
         if (survey is not null)
         {
             SurveyText.WriteCopies(output, survey, client.Options.TimeProvider);
+            SurveyText.WriteRoundTrips(output, survey);
             SurveyText.WriteProblems(output, survey);
         }
 
@@ -98,6 +99,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
             json.WriteReport("slowClients", survey?.SlowClients);
             json.WriteStrings("missingBrokers", survey?.Missing ?? []);
             json.WriteReport("lostBrokers", survey?.Lost);
+            json.WriteReport("storeRoundTrips", survey?.RoundTrips);
             json.WriteObjects("brokers", brokers, broker =>
             {
                 json.WriteNumber("id", broker.Id);

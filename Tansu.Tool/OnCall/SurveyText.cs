@@ -37,6 +37,17 @@ internal static class SurveyText
         }
     }
 
+    /// <summary>Writes each broker's round trip to the store.</summary>
+    public static void WriteRoundTrips(CommandOutput output, SurveyReport report)
+    {
+        var times = report.RoundTrips.Select(static one => FormattableString.Invariant(
+            $"{one.Ms:0.#} ms from broker {one.Broker}{(one.Distant ? " (distant)" : "")}"));
+        if (report.RoundTrips.Length > 0)
+        {
+            output.Line($"round trip to the store: {string.Join(", ", times)}");
+        }
+    }
+
     /// <summary>Writes each problem with its cure.</summary>
     public static void WriteProblems(CommandOutput output, SurveyReport report)
     {

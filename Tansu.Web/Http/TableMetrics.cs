@@ -19,8 +19,8 @@ internal static class TableMetrics
         var reports = cluster.ReportsForNode();
         var tables = (
             from topic in TableHealth.TopicsOf(cluster.Catalog)
-            let writer = LakeRules.writerOf(cluster.Catalog, nodes.Maintainers, topic)
-            where reports && (writer.IsSome ? writer.Value : Placement.controller(nodes.Maintainers)) == cluster.Self.Id
+            let writer = nodes.TableWriterOf(cluster.Catalog, topic)
+            where reports && (writer ?? Placement.controller(nodes.Maintainers)) == cluster.Self.Id
             let table = cluster.TableOf(topic, nowMs)
             orderby table.Problem is null, table.Lag descending
             select table).Take(MaxTables).ToArray();

@@ -33,6 +33,12 @@ internal static class SurveySums
                 .OrderBy(static one => one.SinceMs)
                 .ExceptBy(all.SelectMany(static one => one.Brokers), static one => one.Broker),
         ],
+        RoundTrips =
+        [
+            .. all.SelectMany(static one => one.RoundTrips)
+                .OrderBy(static one => one.Broker.Length)
+                .ThenBy(static one => one.Broker, StringComparer.Ordinal),
+        ],
         Warnings =
         [
             .. all.SelectMany(static one => one.Warnings).OrderByDescending(static one => one.TimeMs).Take(MaxWarnings),

@@ -136,6 +136,9 @@ internal sealed class Surveyor(
         report.StandbyLagMs = cluster.Standby is { IsFollowing: true, Status: { MomentMs: > 0 } status }
             ? status.LagMs
             : null;
+        report.RoundTrips = question is SurveyQuestion.Problems && cluster.StoreRoundTrip is { Ticks: > 0 } roundTrip
+            ? [new(OwnName, Math.Round(roundTrip.TotalMilliseconds, 1), cluster.Peers is { IsDistant: true })]
+            : [];
         report.Lost =
         [
             .. cluster.LostBrokers.For(TimeSpan.Zero).Select(static lost => new LostBrokerReport(

@@ -32,6 +32,7 @@ let tests =
         Rooms.tests
         Writers.tests
         SpeedLaws.tests
+        ProximityLaws.tests
         AliasLaws.tests
         BalancingLaws.tests
         LifeCycles.tests

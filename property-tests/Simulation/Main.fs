@@ -16,6 +16,7 @@ let tests () = [
     JobQueue.background (Tier.ci Simulation.Elasticity.tests)
     JobQueue.background Simulation.Pacing.Grid.tests
     JobQueue.background Simulation.Sweeps.Sweep.tests
+    JobQueue.background (Tier.ci Simulation.Regions.tests)
 ]
 
 let commands () =
@@ -33,6 +34,7 @@ let commands () =
         Simulation.Elasticity.command, Simulation.Elasticity.check
         Simulation.Pacing.Grid.command, Simulation.Pacing.Grid.checkAll
         Simulation.Sweeps.Sweep.command, Simulation.Sweeps.Sweep.main
+        Simulation.Regions.command, Simulation.Regions.check
     ]
 
 [<EntryPoint>]

@@ -31,10 +31,10 @@ public static class MergeLinks
                     : default);
     }
 
-    /// <summary>The linked brokers that are well, as helpers for a shard. Each has this time for a job.</summary>
+    /// <summary>The healthy peers near the store, as helpers for a shard. Each has this time for a job.</summary>
     public static IReadOnlyList<IMergeHelper> HelpersOf(Peers peers, int shard, TimeSpan timeout)
     {
-        return [.. peers.Well.Select(peer => new LinkedHelper(peers, peer, shard, timeout))];
+        return [.. peers.Near.Select(peer => new LinkedHelper(peers, peer, shard, timeout))];
     }
 
     /// <summary>A record, so that the helpers of two lists are equal.</summary>

@@ -64,6 +64,26 @@ let tests =
 
             Expect.isLessThanOrEqual (float (Array.max counts)) (max (1.25 * share) (share + 1.0)) "the busiest broker"
 
+        testCase "a broker that proves distant moves clients after five seconds, and is neither a flap nor a departure"
+        <| fun () ->
+            let state =
+                after [ 0, [ 1 ]; 100, [ 1; 2 ] ]
+                |> Balancing.observeDistant (seconds 103) [ 2 ]
+
+            let next = Balancing.observe (seconds 200) [| 1; 2; 3 |] state
+            Expect.equal [ for at in [ 107; 108 ] -> Balancing.isSettled (seconds at) state ] [ false; true ] "settled"
+            Expect.equal (Balancing.changes state, Balancing.departures state) (3, 0) "changes and departures"
+            Expect.isTrue (Balancing.isSettled (seconds 205) next) "the wait for the next broker"
+
+        testCase "near brokers that have flapped do not delay the return of clients from a distant one"
+        <| fun () ->
+            let state =
+                after [ 0, [ 3 ]; 10, [ 1; 2; 3 ]; 100, [ 3 ]; 104, [ 1; 3 ] ]
+                |> Balancing.observeDistant (seconds 104) [ 3 ]
+                |> Balancing.observe (seconds 106) [| 1; 2; 3 |]
+
+            Expect.isTrue (Balancing.isSettled (seconds 111) state) "five seconds after the last one"
+
         Check.property "the writer pushes no more bytes to many readers than to two"
         <| fun (readers: byte) (distance: byte) ->
             let pushed count =

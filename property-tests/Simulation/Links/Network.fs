@@ -37,6 +37,9 @@ type Wires(scheduler: Scheduler, findings: Findings, faults: LinkFaults) =
     member val Process = scheduler.NewProcess("network", TimeSpan.Zero)
     member val Faults = faults with get, set
 
+    /// The further time that a message takes between two brokers, by their numbers.
+    member val Distance: int -> int -> TimeSpan = (fun _ _ -> TimeSpan.Zero) with get, set
+
     /// Draws whether a fault happens, and counts it.
     member _.Meets(probability: float, name: string) =
         let isMet = probability > 0.0 && scheduler.Random.NextDouble() < probability
@@ -143,7 +146,8 @@ type LinkEnd(wires: Wires, broker: int, owner: Process, tamper: int -> byte[] ->
                 scheduler.After(wires.Process, upTo 1.0, (fun () -> other.Deliver(bytes, TimeSpan.Zero)))
             else
                 let isLate = wires.Meets(faults.IsLate, "messages late")
-                other.Deliver(bytes, (if isLate then upTo 4.0 else wires.Latency()))
+                let delay = if isLate then upTo 4.0 else wires.Latency()
+                other.Deliver(bytes, delay + wires.Distance broker other.Broker)
 
                 if wires.Meets(faults.IsDoubled, "messages doubled") then
                     let copy = Array.copy bytes

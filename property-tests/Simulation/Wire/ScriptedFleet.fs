@@ -25,6 +25,23 @@ type Fleet(count: int, isLinked: bool, seed: int, ?isBalanced: bool) =
     let stops = Dictionary<int, unit -> Task<unit>>()
     let mutable clients = Unchecked.defaultof<Process>
     let mutable faults = Faults.none
+    let engines = Dictionary<int, Engine>()
+    let places, slowMs = Dictionary<int, int>(), Dictionary<int, int>()
+    let cutOffUntil = Dictionary<int, TimeSpan>()
+    let mutable storePlace = 0
+
+    let oneWay (roundTripMs: int) =
+        TimeSpan.FromMilliseconds(float (abs roundTripMs) / 2.0)
+
+    do wires.Distance <- fun one other -> oneWay (places.GetValueOrDefault one - places.GetValueOrDefault other)
+
+    let faultsOf (number: int) =
+        let distance = oneWay (places.GetValueOrDefault number - storePlace)
+
+        if scheduler.Now < cutOffUntil.GetValueOrDefault number then
+            Faults.away
+        else
+            { faults with Delay = faults.Delay + distance + oneWay (slowMs.GetValueOrDefault number) }
 
     let start (number: int) =
         let host = $"broker-{number}"
@@ -36,6 +53,13 @@ type Fleet(count: int, isLinked: bool, seed: int, ?isBalanced: bool) =
             BrokerOptions.Defaults
                 .With(BrokerFlags.StorageEngine, bucket.Url)
                 .With(BrokerFlags.BalanceConnections, isShared)
+                .With(
+                    BrokerFlags.Rack,
+                    (if places.ContainsKey number then
+                         $"{places[number]}-ms"
+                     else
+                         null)
+                )
 
         let stack =
             BrokerStack(tcp, owner, host, flags, 128L <<< 20, ignore, findings.Violation, advertised = advertised)
@@ -45,7 +69,7 @@ type Fleet(count: int, isLinked: bool, seed: int, ?isBalanced: bool) =
 
         let openStore _ options token : Task<IStore> =
             task {
-                let place = BucketPlace(bucket, Line.Of(owner, fun () -> faults))
+                let place = BucketPlace(bucket, Line.Of(owner, fun () -> faultsOf number))
                 let! store = S3Store.OpenAsync(place, options, null, token)
 
                 Determinism.set store.Limits [ nameof store.Limits.NeedsVerification, box false ]
@@ -54,8 +78,13 @@ type Fleet(count: int, isLinked: bool, seed: int, ?isBalanced: bool) =
                 return store :> IStore
             }
 
+        let observer = {
+            new BrokerObserver() with
+                member _.OnServing(broker, _) = engines[number] <- broker.Cluster
+        }
+
         let run () =
-            task { do! stack.Run(StoreOpener openStore, (fun () -> []), BrokerObserver()) }
+            task { do! stack.Run(StoreOpener openStore, (fun () -> []), observer) }
 
         let running = scheduler.Spawn(owner, run)
 
@@ -84,6 +113,43 @@ type Fleet(count: int, isLinked: bool, seed: int, ?isBalanced: bool) =
     member _.Isolate(number: int) =
         for other in List.except [ number ] [ 1..12 ] do
             wires.Cut(number, other, TimeSpan.FromHours 1.0)
+
+    /// Cuts the connection between two brokers for good.
+    member _.Disconnect(one: int, other: int) =
+        wires.Cut(one, other, TimeSpan.FromHours 1.0)
+        wires.Cut(other, one, TimeSpan.FromHours 1.0)
+
+    /// Cuts a broker off from the store and from all other brokers.
+    member _.CutOff(number: int, span: TimeSpan) =
+        cutOffUntil[number] <- scheduler.Now + span
+
+        for other in List.except [ number ] [ 1..12 ] do
+            wires.Cut(number, other, span)
+            wires.Cut(other, number, span)
+
+    /// Puts a broker on a line on which distances are round trips in milliseconds. Each place is a rack.
+    member _.Place(number: int, place: int) = places[number] <- place
+
+    /// The store's place on that line. The store and all brokers begin at 0.
+    member _.StorePlace
+        with set (place: int) = storePlace <- place
+
+    /// Adds milliseconds to the store requests of one broker.
+    member _.Slow(number: int, ms: int) = slowMs[number] <- ms
+
+    /// The cluster as a running broker sees it.
+    member _.Engine(number: int) : Engine = engines[number]
+
+    /// Counts the objects with a prefix that are written from now on.
+    member _.CountWrites(prefix: string) =
+        let count = ref 0
+
+        bucket.OnStored <-
+            fun key _ ->
+                if key.StartsWith(prefix, StringComparison.Ordinal) then
+                    count.Value <- count.Value + 1
+
+        count
 
     member _.Disturb(storeFaults: Faults) = faults <- storeFaults
 

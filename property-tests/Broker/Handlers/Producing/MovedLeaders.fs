@@ -23,6 +23,7 @@ let private topic: Topic = {
 let private afterRejecting (sequence: int) (isCurrent: bool ref) =
     let leaders = {
         new ISettledLeaders with
+            member _.HasNoRoleHere = false
             member _.IsCurrent() = isCurrent.Value
             member _.IsElsewhere(_, _, _) = true
             member _.HintOf(_, _) = failtest "a rejection has no hint"

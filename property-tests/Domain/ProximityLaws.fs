@@ -1,0 +1,69 @@
+/// Properties of the rule that finds the brokers far from the store. Tests Writers/Proximity.fs.
+module Tansu.PropertyTests.Domain.ProximityLaws
+
+open System
+open Expecto
+open Tansu.Domain.Writers
+open Tansu.PropertyTests
+
+let private ms (count: int) = TimeSpan.FromMilliseconds(float count)
+
+/// A peer after these round trips to it, with its own round trip to the store.
+let private after (roundTrips: int list) (toStore: int) =
+    let unknown = Unchecked.defaultof<PeerDistance>
+
+    roundTrips
+    |> List.fold (fun peer took -> Proximity.sample (ms took) peer) { unknown with ToStore = ms toStore }
+
+let private peer toPeer toStore =
+    after (List.replicate Proximity.SamplesForDistance toPeer) toStore
+
+let tests =
+    testList "proximity" [
+        Check.property "one quick round trip keeps a peer in the region, whatever the load and the store do"
+        <| fun (before: uint16 list) (later: uint16 list) (own: uint16) (toStore: uint16) ->
+            let measured =
+                after (List.map int before @ [ 15 ] @ List.map int later) (int toStore)
+
+            not (Proximity.isDistant (ms (int own)) [| measured |])
+
+        Check.property "the broker with the quickest writes is never distant"
+        <| fun (own: byte) (peers: (byte * byte)[]) ->
+            let slower = [| for toPeer, more in peers -> peer (int toPeer) (int own + 1 + int more) |]
+            not (Proximity.isDistant (ms (int own + 1)) slower)
+
+        testCase "a broker is distant if most of the way to a peer is also its way to the store"
+        <| fun () ->
+            let verdicts = [
+                for own in [ 0; 30; 70; 71; 110 ] -> Proximity.isDistant (ms own) [| peer 80 30 |]
+            ]
+
+            Expect.equal verdicts [ false; false; false; true; true ] "unknown, equal, halfway and beyond"
+
+        testCase "a peer counts only with enough round trips and a report"
+        <| fun () -> Expect.isFalse (Proximity.isDistant (ms 110) [| after [ 80; 80 ] 30; peer 80 0 |]) "distant"
+
+        testCase "the brokers of a region decide alike"
+        <| fun () ->
+            Expect.isFalse (Proximity.isDistant (ms 500) [| peer 1 30; peer 80 110 |]) "a slow broker near the store"
+            Expect.isTrue (Proximity.isDistant (ms 0) [| peer 1 110; peer 80 30 |]) "a new one far from it"
+
+        testCase "only a distant peer that catches up outdates the own minimum"
+        <| fun () ->
+            let verdicts = [
+                for now in [ 110; 100; 30 ] -> Proximity.hasCaughtUp (ms 30) (ms now) (peer 80 110)
+            ]
+
+            Expect.equal verdicts [ false; false; true ] "unchanged, a little quicker, and beside the store"
+            Expect.isFalse (Proximity.hasCaughtUp (ms 30) (ms 30) (peer 80 0)) "a first report"
+
+        testCase "jitter starts no probes"
+        <| fun () ->
+            let changes = [ 30, 60; 2, 12; 0, 90; 30, 110; 810, 110 ]
+
+            let verdicts = [
+                for before, recent in changes -> Proximity.hasChanged (ms before) (ms recent)
+            ]
+
+            Expect.equal verdicts [ false; false; false; true; true ] "changed"
+    ]
