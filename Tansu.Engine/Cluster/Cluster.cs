@@ -70,7 +70,7 @@ public sealed class Cluster : IAsyncDisposable
         (StateBudget, Peers) = (logs.ReplicaOptions.StateBudget, logs.ReplicaOptions.Peers);
         (MaxCatalogAge, NodeLeaseTime) = (store.Limits.MaxCatalogAge, options.LeaseIn(store));
         ProduceWindow = ProduceWindow.For(logs.ReplicaOptions);
-        _recentWrite = () => logs.ReplicaOptions.EntrySize.RoundTrip;
+        _recentWrite = () => TimeSpan.FromSeconds(store.Speed.RoundTrip);
         _runner = new JobRunner(options);
         var claimLease = ShardOpener.ClaimLease(options.PassInterval);
         _calendar = new(identity.CreatedAtMs, options.PassInterval, claimLease, options.ErasePeriod);
@@ -161,7 +161,7 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Says whether this broker is unwell; null if it has no port for links.</summary>
     public BrokerHealth? Health { get; }
 
-    /// <summary>The time of a small write: the shortest probe, or else the recent minimum; zero if unknown.</summary>
+    /// <summary>The time of a small write: the shortest probe, or else a recent write; zero if unknown.</summary>
     public TimeSpan StoreRoundTrip => _distance?.ToStore is { Ticks: > 0 } probed ? probed : _recentWrite();
 
     /// <summary>Detects failures of the log store; null if its requests are not measured.</summary>

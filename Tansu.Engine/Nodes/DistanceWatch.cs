@@ -12,7 +12,7 @@ namespace Tansu.Engine.Nodes;
 /// <param name="peers">The links, which get the ids of the distant brokers.</param>
 /// <param name="nodes">The nodes, which get the nearness of each broker.</param>
 /// <param name="probes">Writes to the store, since a broker that only forwards has no writes of its own.</param>
-/// <param name="recentWrite">Returns the recent minimum time of this broker's small writes; zero if unknown.</param>
+/// <param name="recentWrite">Returns the recent time of this broker's small writes; zero if unknown.</param>
 /// <param name="clock">The clock.</param>
 /// <param name="stopping">Ends the measurements.</param>
 internal sealed class DistanceWatch(
