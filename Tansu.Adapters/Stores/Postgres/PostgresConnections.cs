@@ -282,7 +282,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
                     .ConfigureAwait(false);
             }
 
-            // Nothing was sent, so even an append can take another connection. The cause may be a failover.
+            // No byte was sent, so even an append can take another connection. The cause may be a failover.
             await lease.Connection.CloseAsync().ConfigureAwait(false);
             if (_settings.Hosts.Count > 1)
             {

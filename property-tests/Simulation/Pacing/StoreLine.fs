@@ -14,7 +14,7 @@ type LineShape = { LatencyMs: int; MegabytesPerSecond: float }
 [<NoComparison; NoEquality>]
 type private Flow = { mutable LeftBytes: float; OnProgress: int -> unit; OnDone: unit -> unit }
 
-/// One direction of the line. Transfers get equal shares. Behind a buffering proxy they go in order, and their progress
+/// A direction of the line. Transfers get equal shares. Behind a buffering proxy they go in order, and their progress
 /// is invisible.
 [<Sealed>]
 type internal Direction(scheduler: Scheduler, network: Process, isBuffered: bool) =
