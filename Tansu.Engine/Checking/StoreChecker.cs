@@ -194,8 +194,9 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             var stored = new StoredLog(await store.OpenLogAsync(name, cancellationToken));
             await HistoryCheck.RunAsync(name, stored, Note, cancellationToken);
         }
-        catch (StoreRefusedException refused)
+        catch (StoreRefusedException refused) when (refused.InnerException is not StoreUnavailableException)
         {
+            // A denial ends the check instead, since it proves no damage.
             findings.Enqueue(new Finding(name, refused.Message)
             {
                 IsRefusal = true,
