@@ -51,9 +51,7 @@ internal sealed class OffsetCommitHandler(
         bool byId,
         TaskCompletionSource? submitted)
     {
-        // Members move with their heartbeats, which other consumers do not send.
-        var mayMove = request.MemberId.Length == 0 && !context.Connection.Has(Quirk.NeverRetriesCommits);
-        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId, mayMove);
+        var (shard, denied) = groupAccess.Coordinate(context, request.GroupId);
         if (shard is null)
         {
             return Respond(request, () => denied);

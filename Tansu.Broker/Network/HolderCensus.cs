@@ -1,5 +1,4 @@
 using Microsoft.FSharp.Collections;
-using Tansu.Broker.Core;
 using Tansu.Domain.Clients;
 
 namespace Tansu.Broker.Network;
@@ -29,7 +28,7 @@ internal sealed class HolderCensus<T>(IEnumerable<T> items, Func<T, Place<T>> pl
             _takenAt = clock.GetTimestamp();
             foreach (var holding in _all.Parts.Value.Where(one => one.HolderName == SharedHolder).Append(_all))
             {
-                _former = Displacement.remember(clock.NowMs(), _all, holding, _former);
+                _former = Displacement.remember(clock.GetUtcNow().ToUnixTimeMilliseconds(), _all, holding, _former);
             }
         }
 

@@ -161,8 +161,9 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Says whether this broker is unwell; null if it has no port for links.</summary>
     public BrokerHealth? Health { get; }
 
-    /// <summary>The time of a small write: the shortest probe, or else a recent write; zero if unknown.</summary>
-    public TimeSpan StoreRoundTrip => _distance?.ToStore is { Ticks: > 0 } probed ? probed : _recentWrite();
+    /// <summary>The time of a small write: the shortest probe, or a quicker recent write; zero if unknown.</summary>
+    public TimeSpan StoreRoundTrip =>
+        _distance?.ToStore is { Ticks: > 0 } probed && probed < _recentWrite() ? probed : _recentWrite();
 
     /// <summary>Detects failures of the log store; null if its requests are not measured.</summary>
     public StoreMonitor? LogStoreMonitor { get; }

@@ -22,11 +22,12 @@ internal sealed class LargeTransfers(
     private static readonly TimeSpan Trust = TimeSpan.FromSeconds(10);
 
     private long? _acceptedAt;
+    private volatile float _probeSeconds;
 
     public string Name => name;
 
-    /// <summary>Allows for retransmissions on a saturated link. The loss of all large packets lasts longer.</summary>
-    public TimeSpan Slack => TimeSpan.FromSeconds(1);
+    /// <summary>Allows for a saturated link, on which the last probe was slow too. A lost probe never ends.</summary>
+    public TimeSpan Slack => TimeSpan.FromSeconds(Math.Clamp(3 * _probeSeconds, 1, 6));
 
     public TimeSpan? UntilDoubt()
     {
@@ -42,5 +43,11 @@ internal sealed class LargeTransfers(
 
     public void Accept() => _acceptedAt = clock.GetTimestamp();
 
-    public Task<bool> ProbeAsync(CancellationToken stopping) => keys.ProbeLargeAsync(stopping);
+    public async Task<bool> ProbeAsync(CancellationToken stopping)
+    {
+        var begun = clock.GetTimestamp();
+        var isAnswered = await keys.ProbeLargeAsync(stopping);
+        _probeSeconds = isAnswered ? (float)clock.GetElapsedTime(begun).TotalSeconds : _probeSeconds;
+        return isAnswered;
+    }
 }

@@ -37,6 +37,8 @@ internal sealed class DistanceWatch(
     private static readonly TimeSpan EchoInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan EchoTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan MinSeriesInterval = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan FirstRepeat = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan LongestRepeat = TimeSpan.FromMinutes(10);
 
     private readonly Lock _lock = new();
     private readonly Dictionary<Guid, PeerDistance> _known = [];
@@ -45,6 +47,9 @@ internal sealed class DistanceWatch(
 
     /// <summary>The start of the last series of probes, and the time of this broker's writes then.</summary>
     private (long At, TimeSpan RecentWrite) _series;
+
+    /// <summary>The start of the last repeated probe, and the pause after it.</summary>
+    private (long At, TimeSpan Pause) _repeat;
     private bool _isProbing;
     private bool _isOutdated;
 
@@ -98,7 +103,9 @@ internal sealed class DistanceWatch(
                 ProbeIfDue(isNewPeer: known.Samples == Proximity.SamplesForDistance);
             }
 
-            await Task.Delay(isElsewhere ? EchoInterval : FirstPause, clock, stopping).Settled();
+            // A fixed pause could keep step with a CPU quota, which would then delay every echo.
+            var pause = isElsewhere ? EchoInterval : FirstPause * (0.5 + Random.Shared.NextDouble());
+            await Task.Delay(pause, clock, stopping).Settled();
         }
     }
 
@@ -133,7 +140,30 @@ internal sealed class DistanceWatch(
                 _ = ProbeAsync();
                 peers.Linked.ToList().ForEach(static peer => peer.Send(ProbeService, []));
             }
+            else if (_own.Nearness == Nearness.Near)
+            {
+                _repeat = (clock.GetTimestamp(), FirstRepeat);
+            }
+            else if (clock.GetElapsedTime(_repeat.At) >= _repeat.Pause)
+            {
+                var doubled = Math.Clamp(2 * _repeat.Pause.Ticks, FirstRepeat.Ticks, LongestRepeat.Ticks);
+                _repeat = (clock.GetTimestamp(), new(doubled));
+                _ = RepeatAsync();
+            }
         }
+    }
+
+    /// <summary>Sends a distant broker's next probe, since a slow store may have delayed its whole series.</summary>
+    private async Task RepeatAsync()
+    {
+        await Task.Yield();
+        Judge(await TimeProbeAsync());
+    }
+
+    private async Task<TimeSpan?> TimeProbeAsync()
+    {
+        var begun = clock.GetTimestamp();
+        return await probes.ProbeAsync(isWrite: true, stopping) ? clock.GetElapsedTime(begun) : null;
     }
 
     /// <summary>Sends a series of probes at growing pauses, unless one is running.</summary>
@@ -155,10 +185,9 @@ internal sealed class DistanceWatch(
         for (var index = 0; index < SeriesProbes && !stopping.IsCancellationRequested; index++)
         {
             await Task.Delay(FirstPause * ((1 << index) / 2), clock, stopping).Settled();
-            var begun = clock.GetTimestamp();
-            if (await probes.ProbeAsync(isWrite: true, stopping))
+            if (await TimeProbeAsync() is { } time)
             {
-                times.Add(clock.GetElapsedTime(begun));
+                times.Add(time);
             }
 
             Judge(times.Count >= ProbesToReport ? times.Min() : null);

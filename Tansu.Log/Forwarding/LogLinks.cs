@@ -121,7 +121,7 @@ internal sealed class LogLinks<TState, TCommand, TEvent, TReply>(
             }
         }
 
-        return step == SessionStep.Fence || router.Writing.TryClaim(router.Writer);
+        return step == SessionStep.Fence || router.TryClaim();
     }
 
     /// <summary>Fails all that waits for the writer, and returns other brokers' commands.</summary>

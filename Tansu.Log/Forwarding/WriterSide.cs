@@ -164,9 +164,9 @@ internal sealed class WriterSide<TCommand, TReply>(
     /// Whether to append a fence, which takes the log from a distant writer even if this broker has no commands. The
     /// first try loses against a busy writer, since the news of its entries is a round trip old.
     /// </summary>
-    public bool TryClaim(Peer? writer)
+    public bool TryClaim(Peer writer)
     {
-        if (writer is null || !peers.Distant.Contains(writer.Card.Id)
+        if (!peers.Distant.Contains(writer.Card.Id)
             || peers.IsDistant || peers.IsUnwell || _isClosed || WantedWriter() != peers.Self.Id)
         {
             return false;

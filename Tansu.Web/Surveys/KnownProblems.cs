@@ -145,7 +145,7 @@ internal static class KnownProblems
             () => cluster.Health?.Problem is { } cause ? $"A broker is unhealthy: {cause}." : null);
         problems.Add(
             "links",
-            "Check that it is running and that brokers can reach each other on the --link-url port.",
+            "Check that it is running and that brokers can reach each other on the --link-url port, with one MTU.",
             () => cluster.Peers is not null && UnlinkedNodes(cluster) is [_, ..] ids
                 ? $"No inter-broker connection to broker {string.Join(", ", ids)}."
                 : null);

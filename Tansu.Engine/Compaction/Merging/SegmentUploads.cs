@@ -1,3 +1,5 @@
+using Tansu.Domain.Writers;
+
 namespace Tansu.Engine.Compaction;
 
 /// <summary>
@@ -40,7 +42,8 @@ internal sealed class SegmentUploads
             var begun = options.TimeProvider.GetTimestamp();
             await uploadAsync();
             var seconds = Math.Max(0.001, options.TimeProvider.GetElapsedTime(begun).TotalSeconds);
-            var usual = Math.Max(UsualSeconds, 2 * options.Speed().RoundTrip) + (bytes / UsualBytesPerSecond);
+            var roundTrip = SpeedModule.allowedRoundTrip(options.Speed());
+            var usual = Math.Max(UsualSeconds, 2 * roundTrip) + (bytes / UsualBytesPerSecond);
             lock (_lock)
             {
                 _width = Math.Ceiling(_running * usual / seconds);

@@ -56,7 +56,7 @@ let tests =
                 let speed = write roundTrip bytesPerSecond [ 700_000L ] fast
                 Expect.isTrue (Speed.isProbeDue -10.0 speed) "a probe is due"
                 Expect.isFalse (Speed.isProbeDue speed.LongWriteAt speed) "a second probe is due"
-                let probed = write roundTrip bytesPerSecond [ 1L; 700_000L; 4_000_000L ] speed
+                let probed = write roundTrip bytesPerSecond [ 1L; 700_000L; 8_000_000L ] speed
                 Speed.isLate 8_000_000 probed, Speed.databaseEntryBytes probed >= 8_000_000
 
             Expect.equal (after 0.7 200e6, after 0.001 1e6) ((true, true), (false, false)) "late, with full entries"

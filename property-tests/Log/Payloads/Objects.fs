@@ -7,6 +7,7 @@ open System.Threading
 open System.Threading.Tasks
 open Expecto
 open Tansu.Engine
+open Tansu.Domain.Writers
 open Tansu.Log
 open Tansu.Adapters.Stores
 open Tansu.Domain
@@ -170,26 +171,22 @@ let private flushes =
 
         testCaseTask "of 2 MB is uploaded after a slow entry, and is an entry again after a quick upload" (fun () ->
             task {
-                let time = ManualTime()
+                let speed = ref Speed.unknown
 
                 let large =
-                    ReplicaOptions(DataObjectBytes = 8 * 1024 * 1024, TimeProvider = time, IsShared = false)
+                    ReplicaOptions(DataObjectBytes = 8 * 1024 * 1024, IsShared = false, Speed = fun () -> speed.Value)
 
                 let! one = openWith large 0L (MemorySpace())
-                let bytes, gate = recordBatch 1 2_000_000, TaskCompletionSource()
+                let bytes = recordBatch 1 2_000_000
 
-                let write () =
+                for seconds in [ 1.0; 0.01; 0.01 ] do
                     let payload = Payload [| ReadOnlyMemory bytes |]
-                    one.replica.SubmitAsync(appendCommand (partition 0) 1 bytes, payload, patience)
 
-                one.log.Script [ After gate.Task ]
-                let slow = write ()
-                SpinWait.SpinUntil(fun () -> one.log.Appends = 1)
-                time.Advance(TimeSpan.FromSeconds 1.0)
-                gate.SetResult()
-                let! _ = slow
-                let! _ = write ()
-                let! _ = write ()
+                    let! _ =
+                        one.replica.SubmitAsync(appendCommand (partition 0) 1 bytes, payload, patience)
+
+                    speed.Value <- Speed.afterWrite 0.0 bytes.LongLength seconds true speed.Value
+
                 let places = sources one (partition 0) |> List.map _.IsInlineEntry
                 Expect.equal places [ true; false; true ] "in an entry"
             })

@@ -101,7 +101,8 @@ let private lostUploader (lose: SleepingBroker -> unit) (cluster: SleepingCluste
 let scenarios: (string * (SleepingCluster -> Task<unit>)) list = [
     "one broker merges from memory", steady 1 50_000_000L 0.0 0.01
     "three brokers merge their own uploads", steady 3 50_000_000L 0.0 0.1
-    "a broker with little memory merges a part from it", steady 1 2_500_000L 0.4 0.6
+    // The memory holds 8 of 20 records. The share also counts the snapshots and entries of that time.
+    "a broker with little memory merges a part from it", steady 1 2_500_000L 0.4 0.61
     "brokers that retain nothing merge from the store", steady 3 0L 0.8 1.2
     "the store fails while the memory for merging is full", outage
     "the broker with the bytes to merge is killed", lostUploader _.Kill()

@@ -327,5 +327,5 @@ let startStreams (cluster: Cluster) (home: Home) (groupId: string) (count: int) 
     let tasksOf number =
         Some(StreamsClient.Tasks(number, random, cluster.Judge.Findings))
 
-    let configs = StreamsClient.configs (random.Next 2) (random.Next 4 > 0)
+    let configs = StreamsClient.configs (random.Next 2)
     startGroup cluster home groupId configs count false tasksOf isLast

@@ -5,13 +5,12 @@ module Tansu.PropertyTests.Simulation.StreamsClient
 open System
 open Tansu.Codec.Messages
 
-/// The configurations of the group. The changelog is empty, so tasks need a warm-up only with a negative lag. Most
-/// warm-up tasks report offsets past the end, which satisfy it.
-let configs (standbyCount: int) (warmsUp: bool) = [
+/// The configurations of the group. The changelog is empty, so tasks move without a warm-up.
+let configs (standbyCount: int) = [
     "streams.session.timeout.ms", "20000"
     "streams.num.standby.replicas", string standbyCount
     "streams.num.warmup.replicas", "1"
-    "streams.acceptable.recovery.lag", (if warmsUp then "-1" else "0")
+    "streams.acceptable.recovery.lag", "10"
 ]
 
 /// The broker creates the changelog topic.

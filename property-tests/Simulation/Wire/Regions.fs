@@ -144,11 +144,7 @@ let private coordinatorsMove (fleet: Fleet) =
         do! joined fleet
 
         let! moved =
-            Task.WhenAll [
-                rejections fleet 1 java heartbeat
-                rejections fleet 1 java init
-                rejections fleet 1 "librdkafka" commit
-            ]
+            Task.WhenAll [ rejections fleet 1 java heartbeat; rejections fleet 1 java init ]
 
         Expect.allEqual moved 4 "a client that stays gets an error in each round"
 
@@ -156,6 +152,7 @@ let private coordinatorsMove (fleet: Fleet) =
             Task.WhenAll [
                 rejections fleet 2 java heartbeat
                 rejections fleet 1 java commit
+                rejections fleet 1 "librdkafka" commit
                 rejections fleet 1 "sarama" heartbeat
             ]
 
@@ -258,7 +255,28 @@ let private oneAddress (fleet: Fleet) =
             [ 1..4 ] |> List.filter (fun one -> fleet.Engine(one).KnownNodes.Keeps 0)
 
         Expect.equal keepers [ 2; 3 ] "the brokers that run maintenance"
-        Expect.all (writersAmong fleet [ 2; 3 ]) (List.isEmpty >> not) "near writers"
+        Expect.equal (writersAmong fleet [ 1..4 ]).[1] [ 1 ] "the shard's writer while no near broker has clients"
+
+        for _ in 1..3 do
+            do! produceAt fleet 2
+
+        Expect.isNonEmpty (writersAmong fleet [ 2; 3 ]).[1] "a near writer"
+    }
+
+let private slowStart (fleet: Fleet) =
+    task {
+        fleet.Place(1, 80)
+        fleet.Start 2
+        do! fleet.Sleep 20_000
+        do! fleet.Stop(2, 9600)
+
+        // The distant broker now knows its real round trip, and the near one probes a slow store.
+        fleet.Disturb { Faults.none with Delay = TimeSpan.FromMilliseconds 70.0 }
+        fleet.Start 2
+        do! fleet.Sleep 12_000
+        fleet.Disturb Faults.none
+        do! fleet.Sleep 30_000
+        do! expectSettled fleet [ 1; 2 ] [ 2 ]
     }
 
 let private scenarios: (string * bool * (Fleet -> Task<unit>)) list = [
@@ -269,6 +287,7 @@ let private scenarios: (string * bool * (Fleet -> Task<unit>)) list = [
     "a distant broker replaces failed ones", false, nearBrokersFail
     "a distant broker replaces an unhealthy one", false, nearBrokersAreUnhealthy
     "load does not look like distance", false, loadIsNoDistance
+    "a start beside a slow store does not stay distant", false, slowStart
     "roles follow a store that has moved", false, storeMoves
     "equally distant brokers share the roles", false, equallyFar
     "nothing changes in one region", false, oneRegion

@@ -76,7 +76,7 @@ internal sealed partial class PostgresSettings
         // Every call has a time limit of its own, which PostgresCancellation enforces.
         Driver.CommandTimeout = 0;
 
-        // The store changes no session, so no session needs a reset.
+        // The store changes only a session's keepalives, which must stay.
         Driver.NoResetOnClose = true;
         Driver.GssEncryptionMode = GssEncryptionMode.Disable;
         Driver.Enlist = false;
