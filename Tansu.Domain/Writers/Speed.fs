@@ -21,8 +21,8 @@ type Speed = {
     /// The duration and the end of the last large write for clients that took long, for either reason.
     LongWrite: float
     LongWriteAt: float
-    /// The duration of the last write.
-    LastWrite: float
+    /// The duration of the last small write.
+    SmallWrite: float
     /// The delivered bytes and the busy time, in both of which older transfers count less.
     Bytes: float
     BusySeconds: float
@@ -58,7 +58,7 @@ module Speed =
         SlowWrites = 0L
         LongWrite = 0.0
         LongWriteAt = -infinity
-        LastWrite = infinity
+        SmallWrite = infinity
         Bytes = 0.0
         BusySeconds = 0.0
         BusySince = 0.0
@@ -107,16 +107,14 @@ module Speed =
                 SampledAt = now
         }
 
-    /// Notes a write that has succeeded. Any write lowers the round trip. A small one raises it as far as the write
-    /// before it agrees, so that one late response changes nothing.
+    /// Notes a write that has succeeded. Any write lowers the round trip. A small one raises it as far as the small
+    /// one before it agrees, so that one wait behind a large write changes nothing.
     let afterWrite (now: float) (bytes: int64) (took: float) (isForClients: bool) (speed: Speed) =
-        let most =
+        let next =
             if bytes < int64 BulkBytes then
-                speed.LastWrite
+                { speed with RoundTrip = min took speed.SmallWrite; SmallWrite = took }
             else
-                speed.RoundTrip
-
-        let next = { speed with RoundTrip = min took most; LastWrite = took }
+                { speed with RoundTrip = min took speed.RoundTrip }
 
         // A round trip varies, so a much shorter time for sending only proves a lower bound of the rate.
         let sending = max (took - next.RoundTrip) 0.001
@@ -139,7 +137,7 @@ module Speed =
             }
 
     /// Whether to measure the round trip with a small write. Large writes alone cannot tell it from the bandwidth.
-    let isProbeDue (probedAt: float) (speed: Speed) = speed.LongWriteAt - probedAt >= 3.0
+    let isProbeDue (probedAt: float) (speed: Speed) = speed.LongWriteAt - probedAt >= 1.0
 
     /// The time of a large write, if one has lately taken long; otherwise zero.
     let recentLongWrite (now: float) (speed: Speed) =

@@ -20,7 +20,7 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
 
     private long _bypassedAt = -1;
     private bool _areOthersFirst;
-    private Peer? _forwardedTo;
+    private Peer? _clientsWentTo;
 
     /// <summary>The commands of this broker that are with the writer.</summary>
     public Forwarder<TCommand, TReply> Forwarder { get; } = new(LogMessage.ServiceOf(fold.LogName), options, measures);
@@ -110,7 +110,10 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
         if (route == Route.Forward)
         {
             Forwarder.Send(writer!, own, fold.Current.EntryNumber);
-            _forwardedTo = writer;
+            if (peers.Distant.Count > 0 && own.Exists(static pending => pending.Ticket is not null))
+            {
+                _clientsWentTo = writer;
+            }
         }
         else
         {
@@ -120,14 +123,9 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
         return true;
     }
 
-    /// <summary>
-    /// Whether to take the log from a distant writer. Behind one address, a broker without clients is about to be
-    /// suspended, which would stall the writer's clients.
-    /// </summary>
-    public bool TryClaim() => peers.Distant.Count > 0
-        && Writer is { } writer
-        && (writer.Card.NodeId != peers.Self.NodeId || writer == _forwardedTo)
-        && Writing.TryClaim(writer);
+    /// <inheritdoc cref="WriterSide{TCommand, TReply}.TryClaim"/>
+    public bool TryClaim() =>
+        peers.Distant.Count > 0 && Writer is { } writer && Writing.TryClaim(writer, writer == _clientsWentTo);
 
     /// <summary>Sends other brokers the replies of a round, and its entry, which is durable.</summary>
     public void Push(Round<TState, TCommand, TEvent, TReply> round, ReadOnlyMemory<byte> head, WrittenPayload payload)

@@ -128,7 +128,7 @@ internal sealed class WriterSide<TCommand, TReply>(
     /// <summary>
     /// Returns the waiting commands of the broker that should write this log (<see
     /// cref="ReplicaOptions.WriterPlace"/>). That broker then appends them itself, and so becomes the writer if the
-    /// loop pauses. A distant writer returns those of any near broker. False if none were returned.
+    /// loop pauses. A distant writer returns those of any other near node. False if none were returned.
     /// </summary>
     public bool TryPassOn()
     {
@@ -140,7 +140,9 @@ internal sealed class WriterSide<TCommand, TReply>(
             return false;
         }
 
-        Guid[] wanted = peers.IsDistant ? [.. peers.Near.Select(static peer => peer.Card.Id)] : [WantedWriter()];
+        Guid[] wanted = peers.IsDistant
+            ? [.. peers.Near.Where(peer => peer.Card.NodeId != peers.Self.NodeId).Select(static peer => peer.Card.Id)]
+            : [WantedWriter()];
         List<ForwardedCommand<TCommand, TReply>> returned;
         lock (_lock)
         {
@@ -164,10 +166,11 @@ internal sealed class WriterSide<TCommand, TReply>(
     /// Whether to append a fence, which takes the log from a distant writer even if this broker has no commands. The
     /// first try loses against a busy writer, since the news of its entries is a round trip old.
     /// </summary>
-    public bool TryClaim(Peer writer)
+    /// <remarks>Behind one address, a broker without clients is about to be suspended, and so claims no log.</remarks>
+    public bool TryClaim(Peer writer, bool hasClients)
     {
-        if (!peers.Distant.Contains(writer.Card.Id)
-            || peers.IsDistant || peers.IsUnwell || _isClosed || WantedWriter() != peers.Self.Id)
+        if (!peers.Distant.Contains(writer.Card.Id) || peers.IsDistant || peers.IsUnwell || _isClosed
+            || !(writer.Card.NodeId == peers.Self.NodeId ? hasClients : WantedWriter() == peers.Self.Id))
         {
             return false;
         }

@@ -44,10 +44,11 @@ public sealed class ProduceWindow
     private double RoundTrip => SpeedModule.allowedRoundTrip(_options.Speed());
 
     /// <summary>
-    /// The further backlog of a late store. A database needs that of two entries, each of which takes six round trips.
-    /// Uploads to an object store overlap.
+    /// The further backlog of a late store. A database needs two entries of six round trips each, and its usual backlog
+    /// covers a short round trip. Uploads to an object store overlap.
     /// </summary>
-    private TimeSpan LateBacklog => TimeSpan.FromSeconds(Math.Min((IsOfDatabase ? 12 : 2) * RoundTrip, 10));
+    private TimeSpan LateBacklog =>
+        TimeSpan.FromSeconds(IsOfDatabase ? Math.Clamp(12 * (RoundTrip - 0.1), 0, 10) : 2 * RoundTrip);
 
     private double BurstBytes => Math.Min(RoundTrip * BurstBytesPerSecond, BytesPerShard);
 

@@ -20,7 +20,7 @@ let private fast = write 0.001 200e6 [ 1L; 8_000_000L ] Speed.unknown
 
 let tests =
     testList "speed" [
-        Check.property "after any history, a large, a small and a large write reveal both measures of a new line"
+        Check.property "after any history, two small writes and a large one reveal both measures of a new line"
         <| fun (history: (uint16 * uint16 * uint16) list) (latency: uint16) (bandwidth: byte) ->
             let roundTrip, bytesPerSecond =
                 float (latency % 1500us) / 1e3, 250e3 + 1e4 * float bandwidth
@@ -30,7 +30,7 @@ let tests =
 
             let speed =
                 List.fold step Speed.unknown history
-                |> write roundTrip bytesPerSecond [ 4_000_000L; 0L; 4_000_000L ]
+                |> write roundTrip bytesPerSecond [ 0L; 0L; 4_000_000L ]
 
             Expect.floatClose Accuracy.low speed.RoundTrip roundTrip "the round trip"
             Expect.floatClose Accuracy.low speed.WriteBytesPerSecond bytesPerSecond "the rate"
@@ -56,7 +56,7 @@ let tests =
                 let speed = write roundTrip bytesPerSecond [ 700_000L ] fast
                 Expect.isTrue (Speed.isProbeDue -10.0 speed) "a probe is due"
                 Expect.isFalse (Speed.isProbeDue speed.LongWriteAt speed) "a second probe is due"
-                let probed = write roundTrip bytesPerSecond [ 1L; 700_000L; 8_000_000L ] speed
+                let probed = write roundTrip bytesPerSecond [ 1L; 700_000L; 1L; 8_000_000L ] speed
                 Speed.isLate 8_000_000 probed, Speed.databaseEntryBytes probed >= 8_000_000
 
             Expect.equal (after 0.7 200e6, after 0.001 1e6) ((true, true), (false, false)) "late, with full entries"

@@ -94,7 +94,7 @@ let private withoutClients (fleet: Fleet) =
         do! joined fleet
         let probes = fleet.CountWrites "blobs/links/"
         do! expectSettled fleet [ 1..4 ] [ 2; 3 ]
-        Expect.equal probes.Value 0 "probes of an idle cluster"
+        Expect.isLessThanOrEqual probes.Value 2 "probes of two idle distant brokers, whose pauses double"
         let inZone = fleet.Engine(2).Nodes.InZone "80-ms"
         Expect.equal (List.ofArray inZone.Candidates) (idsOf fleet [ 4 ]) "a distant zone keeps its clients"
     }
@@ -255,6 +255,12 @@ let private oneAddress (fleet: Fleet) =
             [ 1..4 ] |> List.filter (fun one -> fleet.Engine(one).KnownNodes.Keeps 0)
 
         Expect.equal keepers [ 2; 3 ] "the brokers that run maintenance"
+
+        // Near brokers run maintenance meanwhile, whose commands must not move the log.
+        for _ in 1..40 do
+            do! produceAt fleet 1
+            do! fleet.Sleep 10_000
+
         Expect.equal (writersAmong fleet [ 1..4 ]).[1] [ 1 ] "the shard's writer while no near broker has clients"
 
         for _ in 1..3 do
@@ -267,15 +273,18 @@ let private slowStart (fleet: Fleet) =
     task {
         fleet.Place(1, 80)
         fleet.Start 2
+        do! produceAt fleet 1
         do! fleet.Sleep 20_000
         do! fleet.Stop(2, 9600)
 
         // The distant broker now knows its real round trip, and the near one probes a slow store.
-        fleet.Disturb { Faults.none with Delay = TimeSpan.FromMilliseconds 70.0 }
+        fleet.Disturb { Faults.none with Delay = TimeSpan.FromMilliseconds 80.0 }
         fleet.Start 2
         do! fleet.Sleep 12_000
+        Expect.isTrue (fleet.Engine 2).Peers.IsDistant "the slow store has misled the near broker"
         fleet.Disturb Faults.none
         do! fleet.Sleep 30_000
+        do! produceAt fleet 2
         do! expectSettled fleet [ 1; 2 ] [ 2 ]
     }
 
