@@ -108,11 +108,15 @@ module Speed =
         }
 
     /// Notes a write that has succeeded. Any write lowers the round trip. A small one raises it as far as the small
-    /// one before it agrees, so that one wait behind a large write changes nothing.
+    /// one before it agrees, so that one wait behind a large write changes nothing. A small write that is as slow as
+    /// a recent large one needs no second, since only latency delays both alike.
     let afterWrite (now: float) (bytes: int64) (took: float) (isForClients: bool) (speed: Speed) =
+        let isAsSlow = now - speed.LongWriteAt < 15.0 && took >= 0.9 * speed.LongWrite
+
         let next =
             if bytes < int64 BulkBytes then
-                { speed with RoundTrip = min took speed.SmallWrite; SmallWrite = took }
+                let agreed = if isAsSlow then speed.LongWrite else speed.SmallWrite
+                { speed with RoundTrip = min took agreed; SmallWrite = took }
             else
                 { speed with RoundTrip = min took speed.RoundTrip }
 

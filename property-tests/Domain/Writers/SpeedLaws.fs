@@ -51,12 +51,17 @@ let tests =
             Expect.isLessThan (write 3.0 200e6 [ 1L ] fast).RoundTrip 0.05 "seconds"
         }
 
+        test "one wait behind a large write does not raise it either" {
+            let queued = write 0.001 1e6 [ 1_000_000L ] fast |> write 0.6 1e6 [ 1L ]
+            Expect.isLessThan queued.RoundTrip 0.05 "seconds"
+        }
+
         test "a late database and a thin line take equally long, and a probe tells them apart" {
             let after roundTrip bytesPerSecond =
                 let speed = write roundTrip bytesPerSecond [ 700_000L ] fast
                 Expect.isTrue (Speed.isProbeDue -10.0 speed) "a probe is due"
                 Expect.isFalse (Speed.isProbeDue speed.LongWriteAt speed) "a second probe is due"
-                let probed = write roundTrip bytesPerSecond [ 1L; 700_000L; 1L; 8_000_000L ] speed
+                let probed = write roundTrip bytesPerSecond [ 1L; 700_000L; 8_000_000L ] speed
                 Speed.isLate 8_000_000 probed, Speed.databaseEntryBytes probed >= 8_000_000
 
             Expect.equal (after 0.7 200e6, after 0.001 1e6) ((true, true), (false, false)) "late, with full entries"
