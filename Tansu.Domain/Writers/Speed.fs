@@ -21,8 +21,8 @@ type Speed = {
     /// The duration and the end of the last large write for clients that took long, for either reason.
     LongWrite: float
     LongWriteAt: float
-    /// The duration of the last small write.
-    SmallWrite: float
+    /// The duration of the last write.
+    LastWrite: float
     /// The delivered bytes and the busy time, in both of which older transfers count less.
     Bytes: float
     BusySeconds: float
@@ -58,7 +58,7 @@ module Speed =
         SlowWrites = 0L
         LongWrite = 0.0
         LongWriteAt = -infinity
-        SmallWrite = infinity
+        LastWrite = infinity
         Bytes = 0.0
         BusySeconds = 0.0
         BusySince = 0.0
@@ -107,18 +107,16 @@ module Speed =
                 SampledAt = now
         }
 
-    /// Notes a write that has succeeded. Any write lowers the round trip. A small one raises it as far as the small
-    /// one before it agrees, so that one wait behind a large write changes nothing. A small write that is as slow as
-    /// a recent large one needs no second, since only latency delays both alike.
+    /// Notes a write that has succeeded. Any write lowers the round trip. A small one raises it as far as the write
+    /// before it agrees, so that one late response changes nothing.
     let afterWrite (now: float) (bytes: int64) (took: float) (isForClients: bool) (speed: Speed) =
-        let isAsSlow = now - speed.LongWriteAt < 15.0 && took >= 0.9 * speed.LongWrite
-
-        let next =
+        let most =
             if bytes < int64 BulkBytes then
-                let agreed = if isAsSlow then speed.LongWrite else speed.SmallWrite
-                { speed with RoundTrip = min took agreed; SmallWrite = took }
+                speed.LastWrite
             else
-                { speed with RoundTrip = min took speed.RoundTrip }
+                speed.RoundTrip
+
+        let next = { speed with RoundTrip = min took most; LastWrite = took }
 
         // A round trip varies, so a much shorter time for sending only proves a lower bound of the rate.
         let sending = max (took - next.RoundTrip) 0.001
@@ -141,7 +139,7 @@ module Speed =
             }
 
     /// Whether to measure the round trip with a small write. Large writes alone cannot tell it from the bandwidth.
-    let isProbeDue (probedAt: float) (speed: Speed) = speed.LongWriteAt - probedAt >= 1.0
+    let isProbeDue (probedAt: float) (speed: Speed) = speed.LongWriteAt - probedAt >= 3.0
 
     /// The time of a large write, if one has lately taken long; otherwise zero.
     let recentLongWrite (now: float) (speed: Speed) =

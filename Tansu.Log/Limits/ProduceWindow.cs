@@ -48,7 +48,7 @@ public sealed class ProduceWindow
     /// covers a short round trip. Uploads to an object store overlap.
     /// </summary>
     private TimeSpan LateBacklog =>
-        TimeSpan.FromSeconds(IsOfDatabase ? Math.Clamp(12 * (RoundTrip - 0.1), 0, 10) : 2 * RoundTrip);
+        TimeSpan.FromSeconds(IsOfDatabase ? Math.Clamp(12 * (RoundTrip - 0.15), 0, 10) : 2 * RoundTrip);
 
     private double BurstBytes => Math.Min(RoundTrip * BurstBytesPerSecond, BytesPerShard);
 

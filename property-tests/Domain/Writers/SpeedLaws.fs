@@ -20,7 +20,7 @@ let private fast = write 0.001 200e6 [ 1L; 8_000_000L ] Speed.unknown
 
 let tests =
     testList "speed" [
-        Check.property "after any history, two small writes and a large one reveal both measures of a new line"
+        Check.property "after any history, a large, a small and a large write reveal both measures of a new line"
         <| fun (history: (uint16 * uint16 * uint16) list) (latency: uint16) (bandwidth: byte) ->
             let roundTrip, bytesPerSecond =
                 float (latency % 1500us) / 1e3, 250e3 + 1e4 * float bandwidth
@@ -30,7 +30,7 @@ let tests =
 
             let speed =
                 List.fold step Speed.unknown history
-                |> write roundTrip bytesPerSecond [ 0L; 0L; 4_000_000L ]
+                |> write roundTrip bytesPerSecond [ 4_000_000L; 0L; 4_000_000L ]
 
             Expect.floatClose Accuracy.low speed.RoundTrip roundTrip "the round trip"
             Expect.floatClose Accuracy.low speed.WriteBytesPerSecond bytesPerSecond "the rate"
@@ -49,11 +49,6 @@ let tests =
 
         test "one late response does not raise the round trip" {
             Expect.isLessThan (write 3.0 200e6 [ 1L ] fast).RoundTrip 0.05 "seconds"
-        }
-
-        test "one wait behind a large write does not raise it either" {
-            let queued = write 0.001 1e6 [ 1_000_000L ] fast |> write 0.6 1e6 [ 1L ]
-            Expect.isLessThan queued.RoundTrip 0.05 "seconds"
         }
 
         test "a late database and a thin line take equally long, and a probe tells them apart" {
