@@ -16,7 +16,7 @@ namespace Tansu.Broker.Producing;
 internal sealed class RetriedBatch(
     LookupBudget budget, ClusterShard shard, TopicPartition key, ReadOnlyMemory<byte> batch)
 {
-    /// <summary>A retry follows its original closely, so the search ends after these chunks or bytes.</summary>
+    /// <summary>The original is close to where a search begins, so each ends after these chunks or bytes.</summary>
     private const int MaxChunks = 256;
     private const long MaxBytes = 32 * 1024 * 1024;
 
@@ -25,30 +25,71 @@ internal sealed class RetriedBatch(
 
     /// <summary>Whether the partition has the same records, under the same producer and sequences.</summary>
     /// <exception cref="Adapters.Stores.StoreException">The records cannot be read.</exception>
-    public async Task<bool> IsStoredAsync()
+    public async Task<bool> IsStoredAsync() =>
+        await SearchAsync(BeforeNewerBatchesAsync()) ?? await SearchAsync(SinceCreationAsync()) ?? false;
+
+    /// <summary>Returns null if the batch's first sequence was not found.</summary>
+    private async Task<bool?> SearchAsync(IAsyncEnumerable<Chunk> chunks)
     {
         // The stored copy of a batch with LogAppendTime has an earlier time.
         var timestampMs = _header.TimestampType == TimestampType.CreateTime ? _header.MaxTimestamp : long.MinValue;
-        var offset = PartitionModule.highestOffsetOf(_header.ProducerId, _header.BaseSequence, _partition);
+        var count = 0;
         var bytes = 0L;
-        for (var count = 0; count < MaxChunks && bytes < MaxBytes && await ChunkAtAsync(offset) is { } chunk; count++)
+        await foreach (var chunk in chunks)
         {
             if (chunk.MaxTimestampMs >= timestampMs)
             {
                 var found = await budget.SearchAsync(
                     shard.Reader, chunk, caches: false, Compare, CancellationToken.None);
-                if (found is { } isEqual)
+                if (found is not null)
                 {
-                    return isEqual;
+                    return found;
                 }
 
                 bytes += chunk.Length;
             }
 
-            offset = chunk.BaseOffset - 1;
+            if (++count == MaxChunks || bytes >= MaxBytes)
+            {
+                break;
+            }
         }
 
-        return false;
+        return null;
+    }
+
+    /// <summary>Goes backwards from the producer's remembered batches.</summary>
+    private async IAsyncEnumerable<Chunk> BeforeNewerBatchesAsync()
+    {
+        var offset = PartitionModule.highestOffsetOf(_header.ProducerId, _header.BaseSequence, _partition);
+        while (await ChunkAtAsync(offset) is { } chunk)
+        {
+            yield return chunk;
+            offset = chunk.BaseOffset - 1;
+        }
+    }
+
+    /// <summary>
+    /// Goes forwards from the batch's creation. Other producers may have written much between the original and the
+    /// remembered batches, while the producer waited for a dead broker.
+    /// </summary>
+    private async IAsyncEnumerable<Chunk> SinceCreationAsync()
+    {
+        var index = shard.Reader.Index;
+        bool IsNewer(Chunk chunk) => chunk.MaxTimestampMs >= _header.BaseTimestamp;
+        bool HasNewer(IndexPage page) => page.MaxTimestampMs >= _header.BaseTimestamp;
+        await foreach (var page in index.WalkAsync(_partition.Pages, HasNewer, CancellationToken.None))
+        {
+            foreach (var chunk in (await index.ListAsync(page, CancellationToken.None)).Where(IsNewer))
+            {
+                yield return chunk;
+            }
+        }
+
+        foreach (var chunk in _partition.Chunks.Where(IsNewer))
+        {
+            yield return chunk;
+        }
     }
 
     /// <summary>Returns null if the offset has been deleted or compacted.</summary>

@@ -797,9 +797,12 @@ let private sendSequenced (desk: Desk) topic (producerId: int64) (sequence: int)
 
 /// Stores six batches of a producer, with those of another in between. Returns a function that sends the first
 /// sequence again, with a shifted timestamp and a value.
-let private afterSixBatches (time: ManualTime) (desk: Desk) topic (othersBetween: int) =
+let private afterSixBatches (time: ManualTime) (desk: Desk) topic (othersBefore: int, othersBetween: int) =
     task {
         let timeMs = time.GetUtcNow().ToUnixTimeMilliseconds()
+
+        for other in 0 .. othersBefore - 1 do
+            do! sendSequenced desk topic 3L other timeMs "other"B :> Task
 
         for sequence in 0..5 do
             let! error = sendSequenced desk topic 1L sequence timeMs "first"B
@@ -853,18 +856,23 @@ let private newLeaders =
                 $"a batch older than the last five succeeds only if its records are stored, with {fst setting}"
                 (fun _ time one _ ->
                     task {
-                        let! _ = one.Create("old", 1, [ setting ])
-                        let! again = afterSixBatches time one "old" 20
+                        for topic, others in [ "late", (300, 20); "busy", (20, 300) ] do
+                            let! _ = one.Create(topic, 1, [ setting ])
+                            let! again = afterSixBatches time one topic others
 
-                        for shiftMs, value, expected in
-                            [
-                                0L, "first"B, ErrorCode.DuplicateSequenceNumber
-                                0L, "fresh"B, ErrorCode.OutOfOrderSequenceNumber
-                                1L, "first"B, ErrorCode.OutOfOrderSequenceNumber
-                                -1L, "first"B, ErrorCode.OutOfOrderSequenceNumber
-                            ] do
-                            let! error = again shiftMs value
-                            Expect.equal error expected $"{Text.Encoding.ASCII.GetString value}, {shiftMs} ms later"
+                            for shiftMs, value, expected in
+                                [
+                                    0L, "first"B, ErrorCode.DuplicateSequenceNumber
+                                    0L, "fresh"B, ErrorCode.OutOfOrderSequenceNumber
+                                    1L, "first"B, ErrorCode.OutOfOrderSequenceNumber
+                                    -1L, "first"B, ErrorCode.OutOfOrderSequenceNumber
+                                ] do
+                                let! error = again shiftMs value
+
+                                Expect.equal
+                                    error
+                                    expected
+                                    $"{topic}: {Text.Encoding.ASCII.GetString value}, {shiftMs} ms"
                     })
 
         twoTest "an old batch gets Kafka's error from a lone node, and if it lies too far back" (fun _ time one _ ->
@@ -872,10 +880,10 @@ let private newLeaders =
                 let! lone = join (MemorySpace()) time 9001
                 let! _ = lone.Create("t", 1, [])
 
-                for desk, othersBetween in [ lone, 0; one, 300 ] do
-                    let! again = afterSixBatches time desk "t" othersBetween
+                for desk, others in [ lone, 0; one, 300 ] do
+                    let! again = afterSixBatches time desk "t" (others, others)
                     let! error = again 0L "first"B
-                    Expect.equal error ErrorCode.OutOfOrderSequenceNumber $"after {othersBetween} other batches"
+                    Expect.equal error ErrorCode.OutOfOrderSequenceNumber $"between {others} other batches"
             })
     ]
 
