@@ -78,6 +78,8 @@ internal sealed class KeyPlacement
         var needsSearch = _index.Contradicts(Usual) || (_index.Votes < MinVotes && _index.HomesOf(key.Span) is []);
         while (needsSearch && _hasSampled && _searches && _searchCount < 2 && _scan.CanSearch && !IsSettled(key.Span))
         {
+            _scan.YieldsToQuota = IsUniform(_vote ?? HoldVote());
+
             // A single key needs only its candidates. More keys are a list, for which a joint read saves round trips.
             await _scan.SearchAsync(++_searchCount == 1 ? SearchedFor(key.Span) : AllPartitions(), token);
         }

@@ -49,6 +49,9 @@ internal sealed class KeyScan(
     /// <summary>Whether a quota has throttled a search. Searching on would delay the user's consumers too.</summary>
     private bool _hasMetQuota;
 
+    /// <summary>Whether a quota ends a search, because the sample alone places nearly all keys.</summary>
+    public bool YieldsToQuota { get; set; }
+
     /// <summary>Whether a request has failed, as it does without the Read ACL.</summary>
     public bool HasFailed { get; private set; }
 
@@ -164,7 +167,7 @@ internal sealed class KeyScan(
                     Take(data, positions);
                 }
 
-                _hasMetQuota |= _isThrottled && _searching.IsRunning;
+                _hasMetQuota |= _isThrottled && YieldsToQuota;
             });
         }
 

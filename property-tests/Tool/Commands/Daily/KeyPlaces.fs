@@ -177,6 +177,17 @@ let private underQuota (user: User, _) =
     user.Run "quota delete --user default consumer_byte_rate"
     Expect.contains (live user "t") (key, hashed KeyHash.Librdkafka key) "the key follows the sample"
 
+let private grownUnderQuota (user: User, _) =
+    create user "t"
+    let keys = named "old" 6000
+    write user "t" (String('v', 1000)) keys |> ignore
+    user.Run "topic alter t --add-partitions 3"
+    user.Run "quota set --user default consumer_byte_rate=500000"
+    let deleted = keys |> List.chunkBySize 100 |> List.map List.head
+    write user "t" "" deleted |> ignore
+    user.Run "quota delete --user default consumer_byte_rate"
+    Expect.equal (List.map fst (live user "t")) (List.sort (List.except deleted keys)) "the remaining keys"
+
 let private asKcat (user: User, bootstrap: string) =
     use scratch = new Scratch()
     let settings = IO.Path.Combine(scratch.Path, "kcat.conf")
@@ -221,6 +232,7 @@ let tests =
                 Tier.ci, "keys of two client families stay in their partitions", twoFamilies
                 Tier.ci, "-P places keys as kcat does", asKcat
                 Tier.all, "a quota ends the search for a key", underQuota
+                Tier.all, "a quota does not end the search in a topic that has got more partitions", grownUnderQuota
                 Tier.all, "tombstones find keys in other and in several partitions", severalPlaces
                 Tier.all, "a search is bounded, and reports the keys that it may have missed", limited
             ] do
