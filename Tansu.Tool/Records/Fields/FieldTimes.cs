@@ -39,7 +39,7 @@ internal static class FieldTimes
 
         // Java adds the zone's name, Python's logs have a comma, and SQL has a space before the zone.
         text = text is [.., ']'] && text.IndexOf('[') is > DateLength and var name ? text[..name] : text;
-        text = text.EndsWith(" UTC") ? text[..^" UTC".Length] : text;
+        text = text.EndsWith(" UTC") || text.EndsWith(" GMT") ? text[..^" UTC".Length] : text;
         text.Replace(',', '.');
         if (text.LastIndexOf(' ') is > DateLength and var space && text[space..] is [_, '+' or '-' or 'Z', ..])
         {
@@ -54,7 +54,7 @@ internal static class FieldTimes
 
     /// <summary>Whether an operand is a date or a time without a zone.</summary>
     public static bool IsLocal(ReadOnlySpan<byte> operand) =>
-        Of(operand) is not null && operand[DateLength..].IndexOfAny("Zz+-U"u8) < 0;
+        Of(operand) is not null && operand[DateLength..].IndexOfAny("Zz+-UG"u8) < 0;
 
     /// <summary>Whether a text begins as a time does, such as 2026-01, and so sorts rightly among times.</summary>
     public static bool IsBeginning(ReadOnlySpan<byte> text)

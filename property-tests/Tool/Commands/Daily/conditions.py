@@ -31,7 +31,8 @@ def time_text(time: datetime) -> tuple[datetime, str]:
     plain = time.replace(tzinfo=None)
     forms = [(zoned, zoned.isoformat()), (zoned, zoned.isoformat(" ", "microseconds"))]
     forms += [(zoned, zoned.strftime("%Y-%m-%dT%H:%M:%S.%f000%z"))]
-    forms += [(time, plain.isoformat() + "Z"), (plain, plain.isoformat()), (time, plain.isoformat(" ") + " UTC")]
+    forms += [(time, plain.isoformat() + "Z"), (plain, plain.isoformat())]
+    forms += [(time, plain.isoformat(" ") + zone) for zone in (" UTC", " GMT")]
     if plain.second == plain.microsecond == 0:
         forms += [(zoned, zoned.isoformat("T", "minutes")), (plain, plain.isoformat(" ", "minutes"))]
     if plain.time() == datetime.min.time():
