@@ -74,7 +74,10 @@ public sealed class ClusterCopy : IAsyncDisposable
             }
 
             var copy = new ClusterCopy(request, source, moment);
-            copy.Plan = await PastCluster.AtAsync(moment.TimeMs, () => copy.MakePlanAsync(cancellationToken));
+
+            // Reads through a cache ignore the token, and would retry for the whole patience.
+            copy.Plan = await PastCluster.AtAsync(moment.TimeMs, () => copy.MakePlanAsync(cancellationToken))
+                .WaitAsync(cancellationToken);
             return copy;
         }
         catch

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Domain;
 using Tansu.Engine.Compaction;
@@ -26,10 +27,11 @@ internal static class ExpiredTopics
             .Where(static one => one.item.Value.HighWatermark > one.item.Value.LogStartOffset)
             .ToLookup(static one => one.item.Key.TopicId, static one => (Partition: one.item.Value, one.Reader));
         var names = new SortedSet<string>(StringComparer.Ordinal);
+        using var reading = CancellationTokenSource.CreateLinkedTokenSource(token);
         await Lanes.ForEachAsync(moment.Catalog.TopicsById.Values, ParallelTopics, async topic =>
         {
             var rules = CleanupModule.ofConfigs(Catalog.configsOf(moment.Catalog, topic));
-            if (await HasExpiredAsync(rules, [.. partitions[topic.Id]], nowMs, token))
+            if (await HasExpiredAsync(rules, [.. partitions[topic.Id]], nowMs, reading))
             {
                 lock (names)
                 {
@@ -41,7 +43,7 @@ internal static class ExpiredTopics
     }
 
     private static async Task<bool> HasExpiredAsync(
-        Cleanup rules, (Partition Partition, RecordsReader Reader)[] all, long nowMs, CancellationToken token)
+        Cleanup rules, (Partition Partition, RecordsReader Reader)[] all, long nowMs, CancellationTokenSource reading)
     {
         if (all.Any(one => ExpiryPlan.retentionOffset(rules, nowMs, one.Partition) > one.Partition.LogStartOffset))
         {
@@ -50,12 +52,18 @@ internal static class ExpiredTopics
 
         var limitMs = nowMs - rules.RetentionMs;
         var expiresByTime = rules is { Deletes: true, RetentionMs: >= 0 };
-        foreach (var (partition, reader) in all.Take(expiresByTime ? MaxReadPartitions : 0))
+        var read = all.Take(expiresByTime ? MaxReadPartitions : 0);
+        foreach (var (partition, reader) in read.TakeWhile(_ => !reading.IsCancellationRequested))
         {
             // The copy itself reports records that cannot be read.
-            var looking = FirstChunkExpiry.LookAsync(reader, partition, limitMs, limitMs, token);
+            var looking = FirstChunkExpiry.LookAsync(reader, partition, limitMs, limitMs, reading.Token);
             await looking.Settled();
-            if (looking.IsCompletedSuccessfully && (await looking).Offset > partition.LogStartOffset)
+            if (looking.Exception?.InnerException is StoreUnavailableException)
+            {
+                // Each further read would take the whole patience too.
+                await reading.CancelAsync();
+            }
+            else if (looking.IsCompletedSuccessfully && (await looking).Offset > partition.LogStartOffset)
             {
                 return true;
             }

@@ -4,8 +4,10 @@ module Tansu.PropertyTests.Restoring.Limits
 open System
 open System.Buffers
 open System.IO
+open System.Threading
 open System.Threading.Tasks
 open Expecto
+open Tansu.Engine.Copies
 open Tansu.Engine.Restoring
 open Tansu.Adapters.Stores
 open Tansu.Domain
@@ -33,6 +35,29 @@ let private withOrders isOnDisk name (body: World -> Broker -> unit) =
 
         world.Clock.Pass 10L
         body world broker)
+
+/// Replaces the reads of merged records.
+let private readingWith (read: unit -> Task) (store: IStore) : IStore =
+    let blobs = {
+        new IBlobStore with
+            member _.PutAsync(name, content, token) =
+                store.Blobs.PutAsync(name, content, token)
+
+            member _.DeleteAsync(names, token) = store.Blobs.DeleteAsync(names, token)
+            member _.ListAsync(prefix, token) = store.Blobs.ListAsync(prefix, token)
+
+            member _.ReadAsync(name, position, destination, token) =
+                if name.StartsWith "data/" then
+                    ValueTask(read ())
+                else
+                    store.Blobs.ReadAsync(name, position, destination, token)
+    }
+
+    {
+        new StoreDecorator(store) with
+            member _.Blobs = blobs
+            member _.DisposeAsync() = store.DisposeAsync()
+    }
 
 let private expectRefused<'Failure when 'Failure :> exn> (words: string) (act: unit -> unit) =
     match Expect.throwsC act id with
@@ -414,6 +439,46 @@ let private copying = [
         expectRefused<StoreRefusedException> "no longer usable" (fun () -> start world "grandchild")
         use free = new Broker(world, "free")
         Expect.equal (count free "orders") 13 "the restore")
+
+    withOrders false "a plan stops reading records after an outage, and ends when it is cancelled" (fun world broker ->
+        broker.Create("events", 4, [])
+
+        for partition in 0..3 do
+            for _ in 1..3 do
+                broker.Produce(broker.Topic "events", partition, 0uy, "event")
+
+        broker.Pass()
+        let reads = ref 0
+
+        let plan (read: unit -> Task) (token: CancellationToken) =
+            let openAsync url options token =
+                let store = wait (world.Open.Invoke(url, options, token))
+
+                Task.FromResult(
+                    if url = world.Url "source" then
+                        readingWith read store
+                    else
+                        store
+                )
+
+            let request =
+                CopyRequest(world.Url "source", world.Url "fork", Open = openAsync, TimeProvider = world.Clock)
+
+            ClusterCopy.PlanAsync(request, token)
+
+        let fail () =
+            Interlocked.Increment &reads.contents |> ignore
+            Task.FromException(StoreUnavailableException "an outage")
+
+        finish ((wait (plan fail none)).DisposeAsync().AsTask())
+        Expect.equal reads.Value 1 "failed reads"
+        use interrupt = new CancellationTokenSource()
+
+        let hang () =
+            interrupt.Cancel()
+            Task.Delay Timeout.Infinite
+
+        Expect.throwsT<TaskCanceledException> (fun () -> finish (plan hang interrupt.Token)) "the plan")
 
     testCase "a cluster at format level 1 can be restored, and keeps no history" (fun () ->
         use world = new World(false)
