@@ -1,4 +1,5 @@
 using Tansu.Adapters.Links;
+using Tansu.Adapters.Stores;
 using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
@@ -42,7 +43,14 @@ internal sealed class SlowWrites
         if (SpeedModule.isProbeDue(_probedAt, speed))
         {
             _probedAt = speed.LongWriteAt;
-            _ = Probe?.Invoke();
+            _ = ProbeAsync();
         }
+    }
+
+    private async Task ProbeAsync()
+    {
+        // No client waits for the probe, so the time for its new connection is no disruption.
+        BackgroundTraffic.IsCurrent = true;
+        await (Probe?.Invoke() ?? Task.CompletedTask);
     }
 }

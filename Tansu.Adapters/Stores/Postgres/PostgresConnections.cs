@@ -156,7 +156,11 @@ internal sealed class PostgresConnections : IAsyncDisposable
 
         try
         {
-            return await _transport.SendAsync(request, token => RunOnPoolAsync(run, token), cancellationToken)
+            // Probes of a slow server begin between two commits. If one took the log's connection, the next commit would
+            // wait several round trips for a new one, and peers would fence it.
+            var leavesOne = request is { IsUpload: true, IsCommit: false, Bytes: < SpeedModule.BulkBytes }
+                && SpeedModule.recentLongWrite(TransferWindow.SecondsOf(TimeProvider.System), Speed) > TimeSpan.Zero;
+            return await _transport.SendAsync(request, own => RunOnPoolAsync(run, leavesOne, own), cancellationToken)
                 .ConfigureAwait(false);
         }
         finally
@@ -269,11 +273,11 @@ internal sealed class PostgresConnections : IAsyncDisposable
 
     /// <summary>Runs statements on a connection of the pool. Throws the driver's errors.</summary>
     private async Task<T> RunOnPoolAsync<T>(
-        Func<NpgsqlConnection, CancellationToken, Task<T>> run, CancellationToken token)
+        Func<NpgsqlConnection, CancellationToken, Task<T>> run, bool leavesOne, CancellationToken token)
     {
         while (true)
         {
-            using var lease = await RentAsync(token).ConfigureAwait(false);
+            using var lease = await RentAsync(leavesOne, token).ConfigureAwait(false);
             if (!lease.HasExpired)
             {
                 var server = Server;
@@ -341,7 +345,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// Takes a connection from the pool. Throws the driver's errors. If there are several servers, a failure starts a
     /// search for the primary, and then another attempt.
     /// </summary>
-    private async ValueTask<PostgresPool.Lease> RentAsync(CancellationToken token)
+    private async ValueTask<PostgresPool.Lease> RentAsync(bool leavesOne, CancellationToken token)
     {
         if (IsInDoubt)
         {
@@ -353,7 +357,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
         var server = Server;
         try
         {
-            return await server.Pool.RentAsync(token).ConfigureAwait(false);
+            return await server.Pool.RentAsync(leavesOne, token).ConfigureAwait(false);
         }
         catch (Exception error) when (_settings.Hosts.Count > 1
             && !token.IsCancellationRequested
@@ -368,7 +372,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
             }
         }
 
-        return await Server.Pool.RentAsync(token).ConfigureAwait(false);
+        return await Server.Pool.RentAsync(leavesOne, token).ConfigureAwait(false);
     }
 
     private void Use(PostgresFound found)

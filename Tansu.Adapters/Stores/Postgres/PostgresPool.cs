@@ -37,18 +37,21 @@ internal sealed class PostgresPool(
     /// Takes a connection until the result is disposed. If the server rejects a new connection, waits for an open one.
     /// Throws the driver's errors.
     /// </summary>
-    public async ValueTask<Lease> RentAsync(CancellationToken cancellationToken)
+    /// <param name="leavesOne">Whether to open a connection instead of taking the last idle one, if there is room.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async ValueTask<Lease> RentAsync(bool leavesOne, CancellationToken cancellationToken)
     {
         while (await _permits.WaitAsync(maxWait, cancellationToken).ConfigureAwait(false))
         {
             Lease? lease = null;
             try
             {
-                return lease = TakeIdle() ?? await OpenAsync(cancellationToken).ConfigureAwait(false);
+                return lease = TakeIdle(leavesOne) ?? await OpenAsync(cancellationToken).ConfigureAwait(false);
             }
             catch (PostgresException error) when (PostgresErrors.IsConnectionLimit(error))
             {
                 onRejected(this);
+                leavesOne = false;
                 if (Count == 0)
                 {
                     throw;
@@ -149,11 +152,13 @@ internal sealed class PostgresPool(
         }
     }
 
-    private Lease? TakeIdle()
+    private Lease? TakeIdle(bool leavesOne)
     {
         lock (_gate)
         {
-            if (_idle is not [.., var newest] || !_open.Contains(newest))
+            if (_idle is not [.., var newest]
+                || !_open.Contains(newest)
+                || (leavesOne && _idle.Count == 1 && _permits.CurrentCount > 0))
             {
                 return null;
             }

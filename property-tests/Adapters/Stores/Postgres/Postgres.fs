@@ -392,6 +392,30 @@ let settlesLateAppend (server: Server) (database: string) (url: string) =
     }
 
 let private appendOutcomes = [
+    withDatabase "an append after a slow one keeps its connection beside a probe" (fun server database ->
+        task {
+            use! store = openUrl (server.Url database)
+            let! log = store.OpenLogAsync("shard-0", none)
+
+            do!
+                server.Execute(
+                    database,
+                    "CREATE TABLE used (name text, pid int); \
+                     CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN \
+                     INSERT INTO used VALUES (TG_TABLE_NAME, pg_backend_pid()); \
+                     PERFORM pg_sleep(0.3); RETURN NEW; END $$; \
+                     CREATE TRIGGER slow BEFORE INSERT ON tansu_entry FOR EACH ROW EXECUTE FUNCTION note(); \
+                     CREATE TRIGGER slow BEFORE INSERT ON tansu_blob FOR EACH ROW EXECUTE FUNCTION note()"
+                )
+
+            let! _ = tryAppend log 1L [| 1uy |] (content 1 200_000)
+            let probe = store.Blobs.PutAsync("probe", sequence [| 1uy |], none).AsTask()
+            let! _ = tryAppend log 2L [| 2uy |] (content 2 200_000)
+            do! probe
+            let sessions = "SELECT count(DISTINCT pid) FROM used WHERE name = 'tansu_entry'"
+            let! count = server.Scalar<int64>(database, sessions)
+            Expect.equal count 1L "the sessions that have appended"
+        })
     withDatabase
         "an append that waits too long is unknown, and can be settled by appending again"
         (fun server database -> settlesLateAppend server database (server.Url database))
