@@ -23,12 +23,10 @@ type Speed = {
     LongWriteAt: float
     /// The duration of the last write.
     LastWrite: float
-    /// The delivered bytes and the busy time, in both of which older transfers count less.
-    Bytes: float
-    BusySeconds: float
-    /// The time of the last event, and of the last large transfer's end.
+    /// The bytes of all large transfers so far.
+    DeliveredBytes: int64
+    /// The time of the last event: the end of a large transfer, or of an idle period.
     BusySince: float
-    SampledAt: float
 }
 
 /// Updates a `Speed`. A transfer that was too small or too quick to reveal a limit never lowers an estimate.
@@ -59,10 +57,8 @@ module Speed =
         LongWrite = 0.0
         LongWriteAt = -infinity
         LastWrite = infinity
-        Bytes = 0.0
-        BusySeconds = 0.0
+        DeliveredBytes = 0L
         BusySince = 0.0
-        SampledAt = 0.0
     }
 
     /// The round trip that sizes allow for. A longer one is more likely a queue, which larger sizes would lengthen.
@@ -77,13 +73,15 @@ module Speed =
 
     /// Notes the end of a large transfer, which has delivered no bytes if it timed out. The line has limited the
     /// transfer if that took a second more than `latency`, with enough bytes in flight to explain it.
-    let afterTransfer (now: float) (bytes: int64) (took: float) (latency: float) (inFlight: int64) (speed: Speed) =
-        let seconds = max took 0.001
-        let weight = exp ((speed.SampledAt - now) / (2.0 * max 1.0 seconds))
-        let total = speed.Bytes * weight + float bytes
-        let busySeconds = max seconds (speed.BusySeconds * weight + now - speed.BusySince)
-        let measured = max (total / busySeconds) (float bytes / seconds)
-        let isLimited = seconds > 1.0 + latency && inFlight >= LargeBytes
+    let afterTransfer now (bytes: int64) (took: float) latency (inFlight: int64) (atStart: Speed) (speed: Speed) =
+        let delivered = speed.DeliveredBytes + bytes
+
+        // BBR's delivery rate: the bytes of all transfers since the last event before this one began.
+        let together =
+            float (delivered - atStart.DeliveredBytes) / max (now - atStart.BusySince) 0.001
+
+        let measured = max together (float bytes / max took 0.001)
+        let isLimited = took > 1.0 + latency && inFlight >= LargeBytes
         let aged = busy now speed
 
         // A traffic shaper lets a single burst pass at full speed.
@@ -102,9 +100,7 @@ module Speed =
                         Math.Clamp(measured, speed.BytesPerSecond, most)
                 HasMetLimit = speed.HasMetLimit || isLimited
                 RecentBytes = aged.RecentBytes + float bytes
-                Bytes = total
-                BusySeconds = busySeconds
-                SampledAt = now
+                DeliveredBytes = delivered
         }
 
     /// Notes a write that has succeeded. Any write lowers the round trip. A small one raises it as far as the write
@@ -159,6 +155,11 @@ module Speed =
     let databaseEntryBytes (speed: Speed) =
         let seconds = Math.Clamp(5.0 * speed.RoundTrip, 0.5, 4.5)
         int (Math.Clamp(speed.WriteBytesPerSecond * seconds, float RecordShares.SmallEntryBytes / 2.0, 1e9))
+
+    /// The further seconds of requests that a late database needs in flight: two such entries with their round trips.
+    /// The usual backlog covers a short round trip.
+    let databaseBacklogSeconds (speed: Speed) =
+        Math.Clamp(12.0 * (speed.RoundTrip - 0.15), 0.0, 10.0)
 
     /// Whether the round trip limits a log more than the bandwidth does, if entries have this size.
     let isLate (entryBytes: int) (speed: Speed) =

@@ -43,12 +43,9 @@ public sealed class ProduceWindow
 
     private double RoundTrip => SpeedModule.allowedRoundTrip(_options.Speed());
 
-    /// <summary>
-    /// The further backlog of a late store. A database needs two entries of six round trips each, and its usual backlog
-    /// covers a short round trip. Uploads to an object store overlap.
-    /// </summary>
+    /// <summary>The further backlog of a late store. Uploads to an object store overlap.</summary>
     private TimeSpan LateBacklog =>
-        TimeSpan.FromSeconds(IsOfDatabase ? Math.Clamp(12 * (RoundTrip - 0.15), 0, 10) : 2 * RoundTrip);
+        TimeSpan.FromSeconds(IsOfDatabase ? SpeedModule.databaseBacklogSeconds(_options.Speed()) : 2 * RoundTrip);
 
     private double BurstBytes => Math.Min(RoundTrip * BurstBytesPerSecond, BytesPerShard);
 

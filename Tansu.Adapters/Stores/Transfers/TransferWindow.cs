@@ -126,6 +126,7 @@ public sealed class TransferWindow(TimeProvider clock)
 
         LaneOf(slot).Bytes += slot.Bytes;
         slot.StartedAt = Now;
+        slot.SpeedAtStart = _speed;
         slot.Backlog = _clients.Bytes + _background.Bytes;
         slot.Turn?.SetResult();
     }
@@ -143,7 +144,8 @@ public sealed class TransferWindow(TimeProvider clock)
             if (deliveredBytes is { } bytes)
             {
                 var latency = Latency?.Invoke() ?? SpeedModule.allowedRoundTrip(_speed);
-                _speed = SpeedModule.afterTransfer(Now, bytes, Now - startedAt, latency, slot.Backlog, _speed);
+                _speed = SpeedModule.afterTransfer(
+                    Now, bytes, Now - startedAt, latency, slot.Backlog, slot.SpeedAtStart, _speed);
             }
 
             slot.StartedAt = null;
@@ -188,6 +190,8 @@ public sealed class TransferWindow(TimeProvider clock)
         internal LinkedListNode<Slot>? Place { get; set; }
 
         internal double? StartedAt { get; set; }
+
+        internal Speed SpeedAtStart { get; set; } = SpeedModule.unknown;
 
         /// <summary>The bytes that the link may carry before this transfer is complete.</summary>
         internal long Backlog { get; set; }

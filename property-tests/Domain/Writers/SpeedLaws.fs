@@ -12,7 +12,7 @@ let private write (roundTrip: float) (bytesPerSecond: float) (sizes: int64 list)
         let now = before.BusySince + took
 
         Speed.afterWrite now bytes took true before
-        |> Speed.afterTransfer now bytes took (Speed.allowedRoundTrip before) bytes
+        |> Speed.afterTransfer now bytes took (Speed.allowedRoundTrip before) bytes before
 
     List.fold step speed sizes
 
@@ -46,6 +46,16 @@ let tests =
             Expect.isGreaterThanOrEqual after.BytesPerSecond before.BytesPerSecond "the throughput"
             Expect.isGreaterThanOrEqual after.WriteBytesPerSecond before.WriteBytesPerSecond "the rate"
             Expect.equal after.SlowWrites 0L "slow writes"
+
+        test "after a stall, the throughput recovers with the next transfers that ran side by side" {
+            let stalled = write 5.0 200e6 [ 200_000L ] fast
+
+            let finish speed _ =
+                Speed.afterTransfer (stalled.BusySince + 2.0) 100_000L 2.0 3.0 4_000_000L stalled speed
+
+            Expect.isLessThan stalled.BytesPerSecond 0.2e6 "after the stall"
+            Expect.equal (List.fold finish stalled [ 1..40 ]).BytesPerSecond 2e6 "4 MB in 2 s"
+        }
 
         test "one late response does not raise the round trip" {
             Expect.isLessThan (write 3.0 200e6 [ 1L ] fast).RoundTrip 0.05 "seconds"
