@@ -110,7 +110,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} records of {{ $labels.topic }} expired before group {{ $labels.group }} read them"
+          summary: "Up to {{ $value }} records of {{ $labels.topic }} expired before {{ $labels.group }} read them"
           runbook_url: docs/operations/runbook.md#records-that-expire-unread
       - alert: TansuNothingCompacted
         expr: >-
