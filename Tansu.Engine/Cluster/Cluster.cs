@@ -755,10 +755,10 @@ public sealed class Cluster : IAsyncDisposable
             {
                 new NodeLinks(Peers, _catalog, _nodes, _nodeLease, _options.TimeProvider).Start();
                 Health?.Start(_runner, cuts);
-                var probes = new StoredKeys(store.FirstBlobs, store.FirstBlobs, _options.TimeProvider);
-                _distance = new(
-                    Peers, _nodes, probes, _recentWrite, _options.TimeProvider, _runner.Stopping(Stage.Lease));
-                _distance.Start();
+                _distance = LogStoreMonitor?.ProbeWriteAsync is { } probe
+                    ? new(Peers, _nodes, probe, _recentWrite, _options.TimeProvider, _runner.Stopping(Stage.Lease))
+                    : null;
+                _distance?.Start();
             }
 
             Peers.Changed += LostBrokers.OnChanged;

@@ -11,14 +11,14 @@ namespace Tansu.Engine.Nodes;
 /// </summary>
 /// <param name="peers">The links, which get the ids of the distant brokers.</param>
 /// <param name="nodes">The nodes, which get the nearness of each broker.</param>
-/// <param name="probes">Writes to the store, since a broker that only forwards has no writes of its own.</param>
+/// <param name="probeAsync">Writes to the store, since a broker that only forwards has no writes of its own.</param>
 /// <param name="recentWrite">Returns the recent time of this broker's small writes; zero if unknown.</param>
 /// <param name="clock">The clock.</param>
 /// <param name="stopping">Ends the measurements.</param>
 internal sealed class DistanceWatch(
     Peers peers,
     ClusterNodes nodes,
-    StoredKeys probes,
+    Func<Task<bool>> probeAsync,
     Func<TimeSpan> recentWrite,
     TimeProvider clock,
     CancellationToken stopping)
@@ -59,7 +59,6 @@ internal sealed class DistanceWatch(
     /// <summary>Follows the links. Call this before the first one opens.</summary>
     public void Start()
     {
-        stopping.Register(probes.Stop);
         peers.Serve(EchoService, static (_, request) => Task.FromResult(request));
         peers.Listen(ReportService, OnReport);
         peers.Listen(ProbeService, (_, _) => _ = ProbeAsync());
@@ -163,7 +162,7 @@ internal sealed class DistanceWatch(
     private async Task<TimeSpan?> TimeProbeAsync()
     {
         var begun = clock.GetTimestamp();
-        return await probes.ProbeAsync(isWrite: true, stopping) ? clock.GetElapsedTime(begun) : null;
+        return await probeAsync() ? clock.GetElapsedTime(begun) : null;
     }
 
     /// <summary>Sends a series of probes at growing pauses, unless one is running.</summary>
