@@ -19,6 +19,7 @@ open Tansu.Broker.Network
 open Tansu.Broker.Requests
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Host
+open Tansu.PropertyTests.Waiting
 
 /// Lets the clock creep until work ends. A broker that loses a race for the catalog backs off on that clock.
 let private settled (time: ManualTime) (work: Tasks.Task<'Result>) =
@@ -119,6 +120,12 @@ let private inheritedAddress =
             do! leave time former
             let! _ = catchUp time witness
             Expect.equal witness.Broker.Cluster.Nodes.All.Count 1 "the witness has seen it leave"
+
+            // The leaving node has also revoked the witness's unconfirmed lease, which a background job renews.
+            do!
+                eventually "the witness has registered again" (fun () ->
+                    witness.Broker.Cluster.Catalog.Nodes[1].LeaseUntilMs <> Lease.Ended)
+
             time.Advance(TimeSpan.FromSeconds 2.0)
             let! successor = join space time 9003 [ "outside", 19002 ]
             let! _ = catchUp time witness
