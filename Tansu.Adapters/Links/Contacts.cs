@@ -25,8 +25,12 @@ internal sealed class Contacts(
     /// <summary>A broker that was met after this many failed attempts is alive and out of reach.</summary>
     private const int FailuresBeforeNotice = 3;
 
+    /// <summary>A link flaps if it is lost again this soon after it has reopened.</summary>
+    private static readonly TimeSpan FlapTime = TimeSpan.FromMinutes(1);
+
     private readonly Lock _lock = new();
     private readonly Dictionary<Guid, Contact> _known = [];
+    private readonly Dictionary<Guid, long> _reopenedAt = [];
     private bool _isStarted;
     private bool _isStopped;
     private bool _hasTold;
@@ -94,6 +98,10 @@ internal sealed class Contacts(
         {
             _known.Remove(card.Id, out var contact);
             contact?.Redial?.Dispose();
+            if (contact?.Card is not null)
+            {
+                _reopenedAt[card.Id] = timeProvider.GetTimestamp();
+            }
         }
     }
 
@@ -105,6 +113,7 @@ internal sealed class Contacts(
         {
             contact = Add(new LinkAddress(card.Id, card.Address));
             (contact.Card, contact.HasLeft, contact.IsGone, contact.LostAt) = (card, hasLeft, hasLeft, contact.MetAt);
+            contact.Flaps = _reopenedAt.Remove(card.Id, out var at) && timeProvider.GetElapsedTime(at) < FlapTime;
         }
 
         if (!hasLeft)
@@ -160,6 +169,15 @@ internal sealed class Contacts(
         lock (_lock)
         {
             return _known.Values.Any(IsFirstDial);
+        }
+    }
+
+    /// <summary>Whether the link to a broker that may be alive has flapped, and has not reopened since.</summary>
+    public bool HasFlapping()
+    {
+        lock (_lock)
+        {
+            return _known.Values.Any(static contact => contact is { Flaps: true, IsGone: false });
         }
     }
 
@@ -269,6 +287,8 @@ internal sealed class Contacts(
         public bool HasLeft { get; set; }
 
         public long LostAt { get; set; }
+
+        public bool Flaps { get; set; }
 
         /// <summary>Whether the broker has written an entry since its link was lost.</summary>
         public bool HasWritten { get; set; }

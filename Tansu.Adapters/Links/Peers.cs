@@ -230,7 +230,8 @@ public sealed class Peers : IDisposable
         try
         {
             // Without padding, a link that loses large packets would open, stall its commands and close, forever.
-            peer.Send(MessageKind.Hello, body: [.. Greetings.Hello(_dialects, Self), .. new byte[FullPacketBytes]]);
+            var padding = new byte[_contacts.HasFlapping() ? FullPacketBytes : 0];
+            peer.Send(MessageKind.Hello, body: [.. Greetings.Hello(_dialects, Self), .. padding]);
             if (!TryOpen(peer, ended) || await peer.ReceiveAsync() is not { Kind: MessageKind.Hello } hello)
             {
                 return;

@@ -40,6 +40,9 @@ type Wires(scheduler: Scheduler, findings: Findings, faults: LinkFaults) =
     /// The further time that a message takes between two brokers, by their numbers.
     member val Distance: int -> int -> TimeSpan = (fun _ _ -> TimeSpan.Zero) with get, set
 
+    /// A larger message never arrives, and blocks those behind it, as over TCP with a wrong MTU.
+    member val MaxMessageBytes = Int32.MaxValue with get, set
+
     /// Draws whether a fault happens, and counts it.
     member _.Meets(probability: float, name: string) =
         let isMet = probability > 0.0 && scheduler.Random.NextDouble() < probability
@@ -93,6 +96,7 @@ type LinkEnd(wires: Wires, broker: int, owner: Process, tamper: int -> byte[] ->
     let mutable arrivals = 0
     let mutable waiting: TaskCompletionSource<ReadOnlyMemory<byte>> = null
     let mutable isClosed = false
+    let mutable isBlocked = false
 
     let arrive (message: byte[]) =
         arrivals <- arrivals + 1
@@ -132,11 +136,12 @@ type LinkEnd(wires: Wires, broker: int, owner: Process, tamper: int -> byte[] ->
             let other = this.Other
             let bytes = message.ToArray()
             wires.Count bytes
+            isBlocked <- isBlocked || bytes.Length > wires.MaxMessageBytes
 
             let upTo (seconds: float) =
                 TimeSpan.FromSeconds(scheduler.Random.NextDouble() * seconds)
 
-            if isClosed || wires.IsCut(broker, other.Broker) then
+            if isClosed || isBlocked || wires.IsCut(broker, other.Broker) then
                 ()
             elif wires.Meets(faults.IsReset, "links reset") then
                 this.Close()

@@ -210,6 +210,52 @@ let private unconnectedBroker (fleet: Fleet) =
         Expect.equal (views |> Seq.concat |> Set |> Set.count) 1 "one leader ends the competition for the log"
     }
 
+/// The connection between brokers 1 and 2 loses large messages.
+let private wrongMtu (fleet: Fleet) =
+    task {
+        let produce (number: int) (bytes: int) =
+            task {
+                let builder, begun = Records.RecordBatchBuilder(), fleet.Now
+                builder.Append(1L <<< 40, Nullable(), ReadOnlyMemory(Array.zeroCreate<byte> bytes), ReadOnlySpan.Empty)
+                let request = Requests.produce null timeout "t" 0 (builder.Build())
+                let! _ = (fleet.Connect number).Send<_, ProduceResponse>(timeout, 9, request)
+                let took = fleet.Now - begun
+                do! fleet.Sleep 5000
+                return took
+            }
+
+        let expectPeers (count: int) (situation: string) =
+            Expect.allEqual [ for number in 1..2 -> fleet.Engine(number).Peers.Linked.Count ] count situation
+
+        let atOtherThanWriter (bytes: int) =
+            produce (if (Seq.item 1 (fleet.Engine 1).Logs).IsWriter then 2 else 1) bytes
+
+        fleet.LimitMessages 1400
+        let! _ = produce 1 10
+        fleet.Start 2
+        do! fleet.Sleep 5000
+        let! _ = produce 2 10
+        expectPeers 1 "peers with small records"
+
+        for _ in 1..2 do
+            do! fleet.Sleep 60_000
+            let! _ = atOtherThanWriter 5000
+            expectPeers 1 "peers after a rare large record"
+
+        // Brokers that dial at once have two connections, and each fails by itself.
+        for _ in 1..4 do
+            do! atOtherThanWriter 5000 :> Task
+
+        for _ in 1..20 do
+            let! took = atOtherThanWriter 5000
+            Expect.isLessThan took.TotalSeconds 1.0 "seconds for a large record"
+            expectPeers 0 "peers with frequent large records"
+
+        fleet.LimitMessages Int32.MaxValue
+        do! fleet.Sleep 20_000
+        expectPeers 1 "peers after the repair"
+    }
+
 let private newBrokerSpreads (fleet: Fleet) =
     task {
         fleet.Start 3
@@ -385,6 +431,7 @@ let private scenarios: (string * (int -> Fleet) * (Fleet -> Task<unit>)) list =
         "a producer that does not move is served", connected 2, stubbornProducer
         "a flapping broker does not keep clients moving", connected 2, flappingBroker
         "an unconnected broker gets no clients", connected 2, unconnectedBroker
+        "a wrong MTU closes a connection only if it keeps failing", connected 1, wrongMtu
         "a new broker names all leaders at once", connected 2, newBrokerSpreads
         "groups are spread, and listed once", connected 4, groupsAreSpread
         "KafkaJS gets one leader", connected 3, oneLeaderForKafkaJs

@@ -119,6 +119,9 @@ type Fleet(count: int, isLinked: bool, seed: int, ?isBalanced: bool) =
         wires.Cut(one, other, TimeSpan.FromHours 1.0)
         wires.Cut(other, one, TimeSpan.FromHours 1.0)
 
+    /// Makes the connections between brokers lose every larger message.
+    member _.LimitMessages(bytes: int) = wires.MaxMessageBytes <- bytes
+
     /// Cuts a broker off from the store and from all other brokers.
     member _.CutOff(number: int, span: TimeSpan) =
         cutOffUntil[number] <- scheduler.Now + span
