@@ -3,6 +3,9 @@ namespace Tansu.Engine;
 /// <summary>The broker's client connections, which failovers and switchovers act on.</summary>
 public interface IClientConnections
 {
+    /// <summary>Whether any open connection has sent a request, unlike a load balancer's TCP check.</summary>
+    bool HasAny { get; }
+
     /// <summary>
     /// Closes the connections, so that clients look up the leaders again. Called every few seconds while the broker is
     /// unhealthy.

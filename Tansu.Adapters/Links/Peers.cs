@@ -84,6 +84,12 @@ public sealed class Peers : IDisposable
     /// <summary>Whether this broker is one of the <see cref="Distant"/> ones.</summary>
     public bool IsDistant => Distant.Contains(Self.Id);
 
+    /// <summary>Whether all near brokers share this one's address and are idle, so may be suspended soon.</summary>
+    internal bool AreNearIdle { get; set; }
+
+    /// <summary>Notes a client's command, and returns whether this broker was idle until now.</summary>
+    internal Func<bool> EndIdleness { get; set; } = static () => false;
+
     /// <summary>Whether the first attempt to connect to any broker is in progress.</summary>
     public bool IsConnecting => _contacts.HasFirstDial();
 

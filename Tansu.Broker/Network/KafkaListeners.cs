@@ -28,6 +28,9 @@ internal class KafkaListeners(ConnectionOptions options, ILogger log) : IClientC
     /// <inheritdoc cref="ConnectionOptions.Disruptions"/>
     public Disruptions? Disruptions => options.Disruptions;
 
+    /// <inheritdoc/>
+    public bool HasAny => Connections.Any(static connection => connection.Info.LastRequestAt != 0);
+
     /// <summary>The open connections of all listeners.</summary>
     internal IEnumerable<Connection> Connections => _all.SelectMany(static listener => listener.Connections);
 

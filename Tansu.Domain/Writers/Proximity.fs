@@ -21,6 +21,8 @@ type PeerDistance = {
     /// The peer's own round trip to the store; zero until it has reported one.
     ToStore: TimeSpan
     Nearness: Nearness
+    /// Whether the peer has reported that it has no clients.
+    IsIdle: bool
 }
 
 /// Decides which brokers are too far from the store for roles. See docs/internals/nodes.md.
@@ -74,3 +76,7 @@ module Proximity =
     let hasChanged (before: TimeSpan) (recent: TimeSpan) =
         let shorter, longer = min before recent, max before recent
         shorter > TimeSpan.Zero && longer > shorter * 2.0 + withinRegion ()
+
+    /// Whether a broker's machine may be suspended soon. The pause covers clients that connect for each request.
+    let isIdle (hasConnectedClient: bool) (sinceClientCommand: TimeSpan) =
+        not hasConnectedClient && sinceClientCommand >= TimeSpan.FromSeconds 5.0

@@ -758,7 +758,7 @@ public sealed class Cluster : IAsyncDisposable
                 _distance = LogStoreMonitor?.ProbeWriteAsync is { } probe
                     ? new(Peers, _nodes, probe, _recentWrite, _options.TimeProvider, _runner.Stopping(Stage.Lease))
                     : null;
-                _distance?.Start();
+                _distance?.Start(_options.Clients);
             }
 
             Peers.Changed += LostBrokers.OnChanged;

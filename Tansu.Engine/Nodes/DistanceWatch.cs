@@ -43,7 +43,9 @@ internal sealed class DistanceWatch(
     private readonly Lock _lock = new();
     private readonly Dictionary<Guid, PeerDistance> _known = [];
     private readonly HashSet<Guid> _followed = [];
-    private (TimeSpan ToStore, Nearness Nearness) _own;
+    private (TimeSpan ToStore, Nearness Nearness, bool IsIdle) _own;
+    private IClientConnections? _clients;
+    private long _clientCommandAt;
 
     /// <summary>The start of the last series of probes, and the time of this broker's writes then.</summary>
     private (long At, TimeSpan RecentWrite) _series;
@@ -57,8 +59,10 @@ internal sealed class DistanceWatch(
     public TimeSpan ToStore => _own.ToStore;
 
     /// <summary>Follows the links. Call this before the first one opens.</summary>
-    public void Start()
+    public void Start(IClientConnections? clients)
     {
+        _clients = clients;
+        peers.EndIdleness = EndIdleness;
         peers.Serve(EchoService, static (_, request) => Task.FromResult(request));
         peers.Listen(ReportService, OnReport);
         peers.Listen(ProbeService, (_, _) => _ = ProbeAsync());
@@ -75,6 +79,22 @@ internal sealed class DistanceWatch(
 
             Judge();
         };
+    }
+
+    /// <summary>Reports at once, so that distant brokers know of the client before this broker claims a log.</summary>
+    private bool EndIdleness()
+    {
+        lock (_lock)
+        {
+            _clientCommandAt = clock.GetTimestamp();
+            if (!_own.IsIdle)
+            {
+                return false;
+            }
+        }
+
+        Judge();
+        return true;
     }
 
     /// <summary>Measures the round trip to a peer until that proves to be in this region, or disconnects.</summary>
@@ -203,6 +223,7 @@ internal sealed class DistanceWatch(
         var reader = new KafkaReader(body);
         var toStore = new TimeSpan(reader.ReadInt64());
         var nearness = (Nearness)reader.ReadInt8();
+        var isIdle = reader.ReadBoolean();
         Change(peer.Card.Id, before =>
         {
             if (Proximity.hasCaughtUp(_own.ToStore, toStore, before))
@@ -211,7 +232,7 @@ internal sealed class DistanceWatch(
                 _ = ProbeAsync();
             }
 
-            return new(before.Samples, before.ToPeer, toStore, nearness);
+            return new(before.Samples, before.ToPeer, toStore, nearness, isIdle);
         });
     }
 
@@ -225,6 +246,7 @@ internal sealed class DistanceWatch(
                 using var report = new KafkaWriter();
                 report.WriteInt64(_own.ToStore.Ticks);
                 report.WriteInt8((sbyte)_own.Nearness);
+                report.WriteBoolean(_own.IsIdle);
                 peer?.Send(ReportService, report);
             }
         }
@@ -262,11 +284,6 @@ internal sealed class DistanceWatch(
             }
 
             _own.Nearness = OwnNearness();
-            foreach (var peer in _own == before ? [] : peers.Linked)
-            {
-                Report(peer);
-            }
-
             var healthy = peers.Well.Select(peer => (peer.Card, _known.GetValueOrDefault(peer.Card.Id).Nearness))
                 .Concat(peers.IsUnwell ? [] : [(peers.Self, _own.Nearness)])
                 .ToLookup(static one => one.Nearness == Nearness.Near);
@@ -277,6 +294,14 @@ internal sealed class DistanceWatch(
             HashSet<Guid> distant = healthy[true].Any() ? [.. healthy[false].Select(static one => one.Card.Id)] : [];
             hasChanged = !distant.SetEquals(peers.Distant);
             peers.Distant = distant;
+            peers.AreNearIdle = peers.IsDistant && peers.Near.All(
+                peer => peer.Card.NodeId == nodes.Self.Id && _known.GetValueOrDefault(peer.Card.Id).IsIdle);
+            _own.IsIdle = distant.Count > 0
+                && Proximity.isIdle(_clients is not { HasAny: false }, clock.GetElapsedTime(_clientCommandAt));
+            foreach (var peer in _own == before ? [] : peers.Linked)
+            {
+                Report(peer);
+            }
         }
 
         if (hasChanged)

@@ -20,6 +20,7 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
 
     private long _bypassedAt = -1;
     private bool _areOthersFirst;
+    private bool _hadDistantWriter;
     private Peer? _clientsWentTo;
 
     /// <summary>The commands of this broker that are with the writer.</summary>
@@ -30,10 +31,15 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
         new(peers, LogMessage.ServiceOf(fold.LogName), options, () => (fold.Current.EntryNumber, fold.LastOfOthers));
 
     /// <summary>The link to the log's writer; null if this broker must use the store itself.</summary>
-    public Peer? Writer => _bypassedAt == fold.Current.EntryNumber ? null : peers.FindFit(fold.WriterId);
+    public Peer? Writer => _bypassedAt == fold.Current.EntryNumber || TakesBack ? null : peers.FindFit(fold.WriterId);
 
     /// <summary>Whether commands wait here that are not in the queue.</summary>
     public bool HasCommands => Writing.HasCommands || Forwarder.HasFirst;
+
+    /// <summary>
+    /// Whether the log was moved to a near broker whose clients have left. Its suspension would stall this broker's.
+    /// </summary>
+    private bool TakesBack => _hadDistantWriter && peers.AreNearIdle && !peers.Distant.Contains(fold.WriterId);
 
     /// <summary>Passes over a writer that has returned commands or is stuck, until there is a newer entry.</summary>
     public void Bypass() => _bypassedAt = fold.Current.EntryNumber;
@@ -94,6 +100,11 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
             writer = null;
         }
 
+        // A single command is no reason to move the log.
+        var hasClients = peers.Distant.Count > 0
+            && round.Exists(static pending => pending.Ticket is not null)
+            && !peers.EndIdleness();
+        _clientsWentTo = hasClients ? writer : _clientsWentTo;
         var route = Forwarder.HasFirst ? Route.Wait : Forwarder.RouteTo(writer);
         if (route == Route.Append)
         {
@@ -110,10 +121,6 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
         if (route == Route.Forward)
         {
             Forwarder.Send(writer!, own, fold.Current.EntryNumber);
-            if (peers.Distant.Count > 0 && own.Exists(static pending => pending.Ticket is not null))
-            {
-                _clientsWentTo = writer;
-            }
         }
         else
         {
@@ -124,8 +131,17 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
     }
 
     /// <inheritdoc cref="WriterSide{TCommand, TReply}.TryClaim"/>
-    public bool TryClaim() =>
-        peers.Distant.Count > 0 && Writer is { } writer && Writing.TryClaim(writer, writer == _clientsWentTo);
+    public bool TryClaim()
+    {
+        if (!peers.Distant.Contains(fold.WriterId))
+        {
+            _clientsWentTo = null;
+            return false;
+        }
+
+        _hadDistantWriter = true;
+        return Writer is { } writer && Writing.TryClaim(writer, writer == _clientsWentTo);
+    }
 
     /// <summary>Sends other brokers the replies of a round, and its entry, which is durable.</summary>
     public void Push(Round<TState, TCommand, TEvent, TReply> round, ReadOnlyMemory<byte> head, WrittenPayload payload)

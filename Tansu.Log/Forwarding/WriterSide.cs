@@ -169,7 +169,7 @@ internal sealed class WriterSide<TCommand, TReply>(
     /// <remarks>Behind one address, a broker without clients is about to be suspended, and so claims no log.</remarks>
     public bool TryClaim(Peer writer, bool hasClients)
     {
-        if (!peers.Distant.Contains(writer.Card.Id) || peers.IsDistant || peers.IsUnwell || _isClosed
+        if (peers.IsDistant || peers.IsUnwell || _isClosed
             || !(writer.Card.NodeId == peers.Self.NodeId ? hasClients : WantedWriter() == peers.Self.Id))
         {
             return false;

@@ -57,6 +57,15 @@ let tests =
             Expect.equal verdicts [ false; false; true ] "unchanged, a little quicker, and beside the store"
             Expect.isFalse (Proximity.hasCaughtUp (ms 30) (ms 30) (peer 80 0)) "a first report"
 
+        testCase "a broker is idle only without clients and their recent commands"
+        <| fun () ->
+            let verdicts = [
+                for isConnected, since in [ true, 60_000; false, 1000; false, 5000 ] ->
+                    Proximity.isIdle isConnected (ms since)
+            ]
+
+            Expect.equal verdicts [ false; false; true ] "connected, just left, and gone"
+
         testCase "jitter starts no probes"
         <| fun () ->
             let changes = [ 30, 60; 2, 12; 0, 90; 30, 110; 810, 110 ]

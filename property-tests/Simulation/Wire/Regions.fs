@@ -214,6 +214,17 @@ let private storeMoves (fleet: Fleet) =
         do! expectSettled fleet [ 1..5 ] [ 1 ]
     }
 
+let private storeMovesUnderLoad (fleet: Fleet) =
+    task {
+        do! joined fleet
+        let producer = Producer(fleet, "apache-kafka-java 4.4.0", true)
+        do! producer.Start()
+        do! producer.RunFor 70
+        fleet.StorePlace <- 150
+        do! producer.RunFor 90
+        do! expectSettled fleet [ 1..4 ] [ 1 ]
+    }
+
 let private equallyFar (fleet: Fleet) =
     task {
         fleet.StorePlace <- 50
@@ -269,6 +280,51 @@ let private oneAddress (fleet: Fleet) =
         Expect.isNonEmpty (writersAmong fleet [ 2; 3 ]).[1] "a near writer"
     }
 
+/// Broker 1 is 150 ms from the store, and has a steady client. A client uses broker 2 and leaves.
+let private nearClientLeaves (fleet: Fleet) =
+    task {
+        let shardWriters () = (writersAmong fleet [ 1; 2 ]).[1]
+
+        let produce (client: WireClient) (count: int) =
+            task {
+                for _ in 1..count do
+                    let begun = fleet.Now
+                    do! expect ErrorCode.None (client.Send<_, ProduceResponse>(timeout, 7, batchOf -1L 0 0))
+                    Expect.isLessThan (fleet.Now - begun).TotalSeconds 1.0 "seconds for a produce request"
+                    do! fleet.Sleep 100
+            }
+
+        fleet.Place(1, 150)
+        fleet.Start 2
+        let distant = fleet.Connect 1
+        do! produce distant 80
+
+        for _ in 1..2 do
+            let near = fleet.Connect 2
+            do! produce near 3
+            do! produce distant 200
+            Expect.equal (shardWriters ()) [ 2 ] "the writer while the near client is connected"
+            near.Close()
+            do! produce distant 10
+            Expect.equal (shardWriters ()) [ 1 ] "the writer after the near client has left"
+
+        fleet.CutOff(2, TimeSpan.FromHours 1.0)
+        do! produce distant 30
+    }
+
+let private nearWriterFromStart (fleet: Fleet) =
+    task {
+        let near = fleet.Connect 1
+        do! expect ErrorCode.None (near.Send<_, ProduceResponse>(timeout, 7, batchOf -1L 0 0))
+        near.Close()
+        fleet.Place(2, 150)
+        fleet.Start 2
+        do! fleet.Sleep 20_000
+        Expect.isTrue (fleet.Engine 2).Peers.AreNearIdle "the near broker is idle"
+        do! produceAt fleet 2
+        Expect.equal (writersAmong fleet [ 1; 2 ]).[1] [ 1 ] "the shard's writer"
+    }
+
 let private slowStart (fleet: Fleet) =
     task {
         fleet.Place(1, 80)
@@ -298,10 +354,13 @@ let private scenarios: (string * bool * (Fleet -> Task<unit>)) list = [
     "load does not look like distance", false, loadIsNoDistance
     "a start beside a slow store does not stay distant", false, slowStart
     "roles follow a store that has moved", false, storeMoves
+    "roles follow a moved store without a joining broker", false, storeMovesUnderLoad
     "equally distant brokers share the roles", false, equallyFar
     "nothing changes in one region", false, oneRegion
     "brokers agree on maintenance without a connection", false, missingConnection
     "near brokers do the work behind one address", true, oneAddress
+    "a near machine without clients can be suspended", true, nearClientLeaves
+    "an idle near broker keeps a log that was never abroad", true, nearWriterFromStart
 ]
 
 /// A run takes over its process, so the test starts this command. Its arguments are seeds.
