@@ -43,10 +43,7 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
 
     /// <summary>Leaves out connections in their login, since closing one would look like a wrong password.</summary>
     private HolderCensus<Connection> Census => field ??= new(
-        _admitted.Keys.Where(static one => !one.Wire.AwaitsLogin || one.Wire.Age >= MaxLoginTime), PlaceOf, clock)
-    {
-        SharedHolder = ConnectionInfo.Anonymous,
-    };
+        _admitted.Keys.Where(static one => !one.Wire.AwaitsLogin || one.Wire.Age >= MaxLoginTime), PlaceOf, clock);
 
     /// <summary>Adds a connection that has not started yet. False if it is a newcomer above the limit.</summary>
     public bool Add(Connection connection)

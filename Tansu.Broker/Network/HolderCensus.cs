@@ -1,4 +1,3 @@
-using Microsoft.FSharp.Collections;
 using Tansu.Domain.Clients;
 
 namespace Tansu.Broker.Network;
@@ -12,12 +11,11 @@ internal sealed class HolderCensus<T>(IEnumerable<T> items, Func<T, Place<T>> pl
     /// <summary>Rejected clients retry often, so they share a census for this long.</summary>
     private static readonly TimeSpan MaxAge = TimeSpan.FromMilliseconds(100);
 
-    private FSharpMap<string, FormerWeight> _former = new([]);
+    private Overflow _overflow = Displacement.noOverflow();
     private Holding<T>? _all;
     private long _takenAt;
 
-    /// <summary>A holder that stands for several teams, so that its parts are remembered too.</summary>
-    public string? SharedHolder { get; init; }
+    private long NowMs => clock.GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <summary>Returns the places of all holders.</summary>
     public Holding<T> Take()
@@ -26,10 +24,7 @@ internal sealed class HolderCensus<T>(IEnumerable<T> items, Func<T, Place<T>> pl
         {
             _all = Displacement.census(items.Select(placeOf).ToArray());
             _takenAt = clock.GetTimestamp();
-            foreach (var holding in _all.Parts.Value.Where(one => one.HolderName == SharedHolder).Append(_all))
-            {
-                _former = Displacement.remember(clock.GetUtcNow().ToUnixTimeMilliseconds(), _all, holding, _former);
-            }
+            _overflow = Displacement.recent(NowMs, _overflow);
         }
 
         return _all;
@@ -39,16 +34,17 @@ internal sealed class HolderCensus<T>(IEnumerable<T> items, Func<T, Place<T>> pl
     public void Invalidate() => _all = null;
 
     /// <inheritdoc cref="Displacement.suspect"/>
-    public Holding<T> SuspectIn(Holding<T> all, Holding<T> holding) => Displacement.suspect(_former, all, holding);
+    public Holding<T> SuspectIn(Holding<T> all, Holding<T> holding) => Displacement.suspect(_overflow, all, holding);
 
     /// <summary>Chooses the items that the caller must remove, as <see cref="Displacement.find"/> does.</summary>
     public T[] Displace(string[] names, int sharedNames, long growth, long needed)
     {
         var all = Take();
-        var found = Displacement.find(_former, all, names, sharedNames, growth, needed);
-        foreach (var name in found is [var loser, ..] ? placeOf(loser).HolderNames : [])
+        _overflow = Displacement.exceed(NowMs, all, names, _overflow);
+        var found = Displacement.find(_overflow, all, names, sharedNames, growth, needed);
+        if (found is [var loser, ..])
         {
-            _former = Displacement.displaced(name, _former);
+            _overflow = Displacement.displaced(placeOf(loser).HolderNames, _overflow);
         }
 
         return found;

@@ -20,6 +20,8 @@ type Place<'Item> = {
 type Holding<'Item> = {
     /// The holder's name; empty for all holders.
     HolderName: string
+    /// This name with the more general ones, which together identify the holder.
+    HolderPath: string
     /// The places.
     Places: Place<'Item>[]
     /// The weight of the places.
@@ -32,19 +34,16 @@ type Holding<'Item> = {
     Parts: Lazy<Holding<'Item>[]>
 }
 
-/// The greatest weight that a holder has lately had at the limit.
-[<Struct>]
-type FormerWeight = {
-    /// The weight.
-    PeakWeight: int64
-    /// The last time at which the holder had it.
-    PeakAtMs: int64
-    /// The time of the holder's last growth. Taking places back, or adding a few, is no growth.
-    GrownAtMs: int64
-    /// Whether the holder was the likely cause while it had that weight.
-    WasSuspect: bool
-    /// Whether the holder has lost a place since then, and so may take none back.
-    WasDisplaced: bool
+/// The large holders at the time when a limit was reached, by their paths. Later restarts do not move the blame.
+type Overflow = {
+    /// The weights that they had, and may return to.
+    Claims: Map<string, int64>
+    /// The holders that were the last to grow among their peers.
+    LastToGrow: Set<string>
+    /// The holders that were also the first to exceed the limit.
+    Causes: Set<string>
+    /// The last time at which a newcomer exceeded the limit.
+    ExceededAtMs: int64
 }
 
 /// Decides whose connections or share sessions give way when a broker has too many (decision 0096).
@@ -63,8 +62,13 @@ module Displacement =
     let private isIdle place =
         place.SilenceMs > min (place.AgeMs / 2L) alwaysIdleMs
 
-    let rec private holdingOf depth name (places: Place<'Item>[]) = {
+    let private isMostlyIdle (one: Holding<'Item>) = 2L * one.IdleWeight > one.Weight
+
+    let private pathOf (parent: string) (name: string) = parent + "\n" + name
+
+    let rec private holdingOf depth name path (places: Place<'Item>[]) = {
         HolderName = name
+        HolderPath = path
         Places = places
         Weight = places |> Array.sumBy _.PlaceWeight
         IdleWeight = places |> Array.sumBy (fun one -> if isIdle one then one.PlaceWeight else 0L)
@@ -77,69 +81,76 @@ module Displacement =
         Parts =
             lazy
                 (places
+                 |> Array.filter (fun one -> depth < one.HolderNames.Length)
                  |> Array.groupBy _.HolderNames[depth]
-                 |> Array.map (fun (name, some) -> holdingOf (depth + 1) name some))
+                 |> Array.map (fun (name, some) -> holdingOf (depth + 1) name (pathOf path name) some))
     }
 
     /// Groups all places of a limit by their holders.
-    let census (places: Place<'Item>[]) = holdingOf 0 "" places
+    let census (places: Place<'Item>[]) = holdingOf 0 "" "" places
 
     /// The weight that any holder may get, and never loses. A consumer alone needs up to three connections.
     let private shareOf (all: Holding<'Item>) = max 3L (all.Weight / 8L)
 
-    /// Finds the peak that a holder with this weight may still return to.
-    let private claimOf (name: string) (weight: int64) (former: Map<string, FormerWeight>) =
-        former.TryFind name
-        |> Option.filter (fun one -> not one.WasDisplaced && weight < one.PeakWeight)
+    let private largeAmong (all: Holding<'Item>) (parts: Holding<'Item>[]) =
+        parts |> Array.filter (fun one -> one.Weight > shareOf all)
+
+    /// The state before a limit is reached.
+    let noOverflow () = { Claims = Map.empty; LastToGrow = Set.empty; Causes = Set.empty; ExceededAtMs = 0L }
+
+    /// Forgets an overflow once no newcomer has exceeded the limit for ten minutes.
+    let recent (nowMs: int64) (overflow: Overflow) =
+        if nowMs - overflow.ExceededAtMs < restartMs then
+            overflow
+        else
+            noOverflow ()
+
+    /// Notes that a newcomer with these names exceeds the limit.
+    let exceed (nowMs: int64) (all: Holding<'Item>) (names: string[]) (overflow: Overflow) =
+        let rec peersIn (holding: Holding<'Item>) =
+            match largeAmong all holding.Parts.Value with
+            | [||] -> [||]
+            | large -> Array.append [| large |] (Array.collect peersIn large)
+
+        if overflow.LastToGrow.IsEmpty then
+            let peers = peersIn all
+
+            let last =
+                set [ for large in peers -> (Array.minBy _.MedianAgeMs large).HolderPath ]
+
+            {
+                Claims = Map [ for one in Array.concat peers -> one.HolderPath, one.Weight ]
+                LastToGrow = last
+                Causes = Set.intersect last (set (Array.scan pathOf "" names))
+                ExceededAtMs = nowMs
+            }
+        else
+            { overflow with ExceededAtMs = nowMs }
 
     /// Keeps a displaced holder from taking its places back.
-    let displaced (name: string) (former: Map<string, FormerWeight>) =
-        former.Change(name, Option.map (fun one -> { one with WasDisplaced = true }))
+    let displaced (names: string[]) (overflow: Overflow) = {
+        overflow with
+            Claims = Array.foldBack Map.remove (Array.scan pathOf "" names) overflow.Claims
+    }
 
-    /// Holders without a remembered growth count only if no other has one, and then by the age of their places.
-    let private lastToGrow (former: Map<string, FormerWeight>) (parts: Holding<'Item>[]) =
-        match parts |> Array.filter (fun one -> former.ContainsKey one.HolderName) with
-        | [||] -> parts |> Array.minBy _.MedianAgeMs
-        | known -> known |> Array.maxBy (fun one -> former[one.HolderName].GrownAtMs)
+    let private suspectAmong (overflow: Overflow) (all: Holding<'Item>) (parts: Holding<'Item>[]) =
+        let large = largeAmong all parts
 
-    let private suspectAmong (former: Map<string, FormerWeight>) (all: Holding<'Item>) (parts: Holding<'Item>[]) =
-        let large = parts |> Array.filter (fun one -> one.Weight > shareOf all)
-
-        match large, large |> Array.filter (fun one -> 2L * one.IdleWeight > one.Weight) with
+        match large, Array.filter isMostlyIdle large with
         | [||], _ -> parts |> Array.maxBy _.Weight
-        | _, [||] -> lastToGrow former large
+        | _, [||] ->
+            large
+            |> Array.minBy (fun one ->
+                if overflow.LastToGrow.Contains one.HolderPath then
+                    -1L
+                else
+                    one.MedianAgeMs)
         | _, idle -> idle |> Array.maxBy _.IdleWeight
 
     /// Finds the part of a holding that most likely leaks. Of the parts above their share, that is one whose places are
     /// mostly idle, or else the last one to grow. The largest part may be healthy, so its size counts only at last.
-    let suspect former (all: Holding<'Item>) (holding: Holding<'Item>) =
-        suspectAmong former all holding.Parts.Value
-
-    /// Notes the weights of a holding's large parts, which they may take back after a restart.
-    let remember (nowMs: int64) (all: Holding<'Item>) (holding: Holding<'Item>) (former: Map<string, FormerWeight>) =
-        let cause = lazy (suspect former all holding).HolderName
-
-        let note (former: Map<string, FormerWeight>) one =
-            let withPeak grownAtMs =
-                let peak = {
-                    PeakWeight = one.Weight
-                    PeakAtMs = nowMs
-                    GrownAtMs = grownAtMs
-                    WasSuspect = (one.HolderName = cause.Value)
-                    WasDisplaced = false
-                }
-
-                former.Add(one.HolderName, peak)
-
-            match former.TryFind one.HolderName with
-            | Some known when known.WasDisplaced -> withPeak known.GrownAtMs
-            | Some known when one.Weight < known.PeakWeight -> former
-            | Some known when one.Weight < known.PeakWeight + shareOf all -> withPeak known.GrownAtMs
-            | _ when one.Weight <= shareOf all -> former
-            | _ -> withPeak (nowMs - one.MedianAgeMs)
-
-        let recent = former |> Map.filter (fun _ one -> nowMs - one.PeakAtMs < restartMs)
-        Array.fold note recent holding.Parts.Value
+    let suspect overflow (all: Holding<'Item>) (holding: Holding<'Item>) =
+        suspectAmong overflow all holding.Parts.Value
 
     /// Takes the longest idle places and then the newest, until they free enough without exceeding what may be lost.
     let private take needed spare (isAllowed: Place<'Item> -> bool) (victim: Holding<'Item>) =
@@ -160,34 +171,54 @@ module Displacement =
     /// Finds the places that free the weight `needed` for a newcomer, which then holds `growth` more; empty if it must
     /// be rejected. Holders are compared by each of its `names`, apart from the first `sharedNames`, which the loser
     /// must share. The loser stays ahead of the newcomer, so clients that reconnect never take a place back.
-    let find former (all: Holding<'Item>) (names: string[]) (sharedNames: int) growth needed : 'Item[] =
+    let find (overflow: Overflow) (all: Holding<'Item>) (names: string[]) (sharedNames: int) growth needed : 'Item[] =
         let share = shareOf all
 
         let rec search depth (holding: Holding<'Item>) =
             let parts = holding.Parts.Value
-            let own = parts |> Array.tryFind (fun one -> one.HolderName = names[depth])
+            let path = pathOf holding.HolderPath names[depth]
+            let mine, others = parts |> Array.partition (fun one -> one.HolderPath = path)
+            let own = Array.tryHead mine
             let weight = own |> Option.fold (fun _ one -> one.Weight) 0L
             let idleWeight = own |> Option.fold (fun _ one -> one.IdleWeight) 0L
-            let claim = claimOf names[depth] weight former
+
+            let claimOf holder =
+                defaultArg (overflow.Claims.TryFind holder) 0L
+
+            let isReturning = weight < claimOf path
+            let ahead = max share (weight + growth)
 
             let ofIdlest () =
                 let victim =
                     parts |> Array.maxBy (fun one -> min one.IdleWeight (one.Weight - share))
 
                 // A healthy team can pause, so even its idle places go only to a smaller or a returning holder.
-                let isReturning = claim |> Option.exists (fun one -> not one.WasSuspect)
-                let kept = if isReturning then share else max share (weight + growth)
+                let kept =
+                    if isReturning && not (overflow.Causes.Contains path) then
+                        min ahead (max share (claimOf victim.HolderPath))
+                    else
+                        ahead
+
                 let spare = min (victim.Weight - kept) (victim.IdleWeight - idleWeight - growth)
                 victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)
 
-            let ofSuspect () =
-                let others = parts |> Array.filter (fun one -> one.HolderName <> names[depth])
+            let takeAny (victim: Holding<'Item>) =
+                take needed (victim.Weight - ahead) (fun _ -> true) victim
 
-                if (weight < share || claim.IsSome) && others.Length > 0 then
-                    let victim = suspectAmong former all others
-                    take needed (victim.Weight - max share (weight + growth)) (fun _ -> true) victim
+            let ofSuspect () =
+                if (weight < share || isReturning) && others.Length > 0 then
+                    takeAny (suspectAmong overflow all others)
                 else
                     None
+
+            // A healthy team may be the first to exceed a limit that an idle leak has used up.
+            let ofCause () =
+                if own |> Option.exists (fun one -> isMostlyIdle one && one.MedianAgeMs >= graceMs) then
+                    None
+                else
+                    others
+                    |> Array.tryFind (fun one -> overflow.Causes.Contains one.HolderPath)
+                    |> Option.bind takeAny
 
             let ofOwn () =
                 own
@@ -197,6 +228,6 @@ module Displacement =
             if depth < sharedNames || parts.Length = 0 then
                 ofOwn ()
             else
-                ofIdlest () |> Option.orElseWith ofSuspect |> Option.orElseWith ofOwn
+                List.tryPick (fun rule -> rule ()) [ ofIdlest; ofSuspect; ofCause; ofOwn ]
 
         search 0 all |> Option.defaultValue [||]

@@ -24,31 +24,38 @@ let private idle holder count ageMs =
 let private busy holder count =
     List.replicate count (place holder 2000L 0L)
 
+/// Lets a newcomer exceed the limit.
+let private exceed nowMs (holder: string) places overflow =
+    Displacement.recent nowMs overflow
+    |> Displacement.exceed nowMs (Displacement.census (Array.ofList places)) (holder.Split '/')
+
+let private firstBy holder places =
+    exceed 0L holder places (Displacement.noOverflow ())
+
 /// Lets a holder try to open 100 places. Returns the holders of those that give way, with their numbers.
-let private losersAfter former (newcomer: Place<string>) (sharedNames: int) (places: Place<string> list) =
+let private losersAfter overflow (newcomer: Place<string>) (sharedNames: int) (places: Place<string> list) =
     let held = ResizeArray places
 
     [
         for _ in 1..100 do
             let all = Displacement.census (held.ToArray())
 
-            for holder in Displacement.find former all newcomer.HolderNames sharedNames 1L 1L do
+            for holder in Displacement.find overflow all newcomer.HolderNames sharedNames 1L 1L do
                 held[held.FindIndex(fun one -> one.Item = holder)] <- newcomer
                 holder
     ]
     |> List.countBy id
 
-let private losers = losersAfter Map.empty
+let private losers (newcomer: Place<string>) sharedNames places =
+    losersAfter (firstBy newcomer.Item places) newcomer sharedNames places
 
 let private losersTo holder = losers (place holder 0L 0L) 0
 
-let private suspectOf (places: Place<string> list) =
+let private suspectAfter overflow (places: Place<string> list) =
     let all = Displacement.census (Array.ofList places)
-    (Displacement.suspect Map.empty all all).HolderName
+    (Displacement.suspect overflow all all).HolderName
 
-let private remember nowMs places former =
-    let all = Displacement.census (Array.ofList places)
-    Displacement.remember nowMs all all former
+let private suspectOf = suspectAfter (Displacement.noOverflow ())
 
 let private leaks = [
     "idle producers", fun count -> idle "ads" count 30_000L
@@ -77,48 +84,80 @@ let tests =
             Expect.isEmpty (losersTo "ads" places) "taken back"
             Expect.equal (suspectOf places) "ads" "the cause")
 
+        testCase "another team gets half of the places of a busy leak that has exceeded the limit" (fun () ->
+            for before in [ 0; 12; 20 ] do
+                let places = steady "shop" before 1000L @ busy "ads" (64 - before)
+                let overflow = firstBy "ads" places
+                let lost = losersAfter overflow (place "shop" 0L 0L) 0 places
+                Expect.equal lost [ "ads", 32 - before ] $"with {before} places before"
+                let even = List.replicate 31 (place "shop" 10L 0L) @ busy "ads" 33
+                Expect.equal (suspectAfter overflow even) "ads" "the cause")
+
+        testCase "a leak without logins gives half to another client id or address" (fun () ->
+            let places = busy "guest/app/one" 64
+
+            for holder in [ "guest/other/one"; "guest/app/two" ] do
+                let lost =
+                    losersAfter (firstBy "guest/app/one" places) (place holder 0L 0L) 1 places
+
+                Expect.equal lost [ "guest/app/one", 32 ] holder)
+
+        testCase "a team that has paused takes back from a busy leak what a new user took" (fun () ->
+            let overflow =
+                firstBy "ads" (steady "shop" 20 70_000L @ busy "ads" 44)
+                |> Displacement.displaced [| "shop" |]
+
+            let places = steady "shop" 10 0L @ busy "mail" 10 @ busy "ads" 44
+            Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 17 ] "lost")
+
+        testCase "a leak takes nothing from a larger team that exceeds the limit first" (fun () ->
+            for places in
+                [
+                    steady "shop" 45 1000L @ busy "ads" 19
+                    busy "shop" 45 @ idle "ads" 19 30_000L
+                ] do
+                Expect.isEmpty (losersAfter (firstBy "shop" places) (place "ads" 0L 0L) 0 places) "displaced")
+
+        testCase "a slow leak takes nothing from a larger team that was deployed later" (fun () ->
+            Expect.isEmpty (losersTo "ads" (steady "ads" 19 0L @ busy "shop" 45)) "displaced")
+
         testCase "a team that restarts beside a busy leak gets its places back, for ten minutes" (fun () ->
             for before, restartMs, regained in [ 20, 599_000L, 20; 45, 1000L, 32; 20, 600_000L, 8 ] do
-                let former =
-                    Map.empty
-                    |> remember 0L (steady "shop" before 1000L @ busy "ads" (64 - before))
-                    |> remember restartMs (busy "ads" 64)
+                let overflow =
+                    firstBy "shop" (steady "shop" before 1000L @ busy "ads" (64 - before))
+                    |> exceed restartMs "shop" (busy "ads" 64)
 
-                let lost = losersAfter former (place "shop" 0L 0L) 0 (busy "ads" 64)
+                let lost = losersAfter overflow (place "shop" 0L 0L) 0 (busy "ads" 64)
                 Expect.equal lost [ "ads", regained ] $"with {before} places {restartMs} ms ago")
 
         testCase "a restart does not make a team the suspect" (fun () ->
-            let restarted = place "shop" 10L 0L :: steady "shop" 19 1000L @ busy "ads" 44
+            let restarted = List.replicate 20 (place "shop" 10L 0L) @ busy "ads" 44
 
-            let former =
-                Map.empty
-                |> remember 4_000_000L (steady "shop" 20 1000L @ busy "ads" 44)
-                |> remember 4_060_000L restarted
+            let overflow =
+                firstBy "shop" (steady "shop" 20 1000L @ busy "ads" 44)
+                |> Displacement.displaced [| "ads" |]
 
-            let lost = losersAfter former (place "mail" 0L 0L) 0 restarted
-            Expect.equal lost [ "ads", 8 ] "lost")
+            Expect.equal (losersAfter overflow (place "mail" 0L 0L) 0 restarted) [ "ads", 8 ] "lost"
+            Expect.equal (suspectAfter overflow restarted) "ads" "the cause")
 
         testCase "a larger team takes its places back from an idle leak" (fun () ->
-            let former = remember 0L (steady "shop" 45 1000L @ idle "ads" 19 30_000L) Map.empty
+            let overflow = firstBy "ads" (steady "shop" 45 1000L @ idle "ads" 19 30_000L)
             let places = steady "shop" 36 1000L @ idle "ads" 28 30_000L
-            Expect.equal (losersAfter former (place "shop" 0L 0L) 0 places) [ "ads", 9 ] "lost")
+            Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 9 ] "lost")
 
-        testCase "a leak stays the suspect if it is displaced, and if a team adds one place" (fun () ->
-            let places = place "shop" 10L 0L :: steady "shop" 20 1000L @ busy "ads" 43
+        testCase "a displaced leak takes no place back" (fun () ->
+            let overflow =
+                firstBy "ads" (steady "shop" 45 1000L @ busy "ads" 19)
+                |> Displacement.displaced [| "ads" |]
 
-            let former =
-                Map.empty
-                |> remember 4_000_000L (steady "shop" 20 1000L @ busy "ads" 44)
-                |> Displacement.displaced "ads"
-                |> remember 4_060_000L places
-
-            let all = Displacement.census (Array.ofList places)
-            Expect.equal (Displacement.suspect former all all).HolderName "ads" "the cause")
+            let places = steady "shop" 45 1000L @ busy "ads" 11 @ busy "mail" 8
+            Expect.isEmpty (losersAfter overflow (place "ads" 0L 0L) 0 places) "displaced")
 
         testCase "a leak that returns takes nothing from a smaller team that pauses" (fun () ->
-            let former = remember 0L (steady "shop" 8 1000L @ busy "ads" 56) Map.empty
-            let places = steady "shop" 24 70_000L @ busy "ads" 40
-            Expect.isEmpty (losersAfter former (place "ads" 0L 0L) 0 places) "displaced")
+            for first, before in [ "ads", 8; "shop", 24 ] do
+                let overflow = firstBy first (steady "shop" before 1000L @ busy "ads" (64 - before))
+                let places = steady "shop" 24 70_000L @ busy "ads" 36 @ busy "mail" 4
+                Expect.isEmpty (losersAfter overflow (place "ads" 0L 0L) 0 places) "displaced")
 
         testCase "a team that reaches the limit with a few new pods is not the suspect" (fun () ->
             let deploying = List.replicate 5 (place "shop" 10L 0L) @ steady "shop" 19 1000L
@@ -154,6 +193,7 @@ let tests =
 
         testCase "a heavy newcomer displaces several places, or none" (fun () ->
             let all = Displacement.census (Array.ofList (busy "ads" 64))
-            Expect.hasLength (Displacement.find Map.empty all [| "shop" |] 0 20L 15L) 15 "as many as it needs"
-            Expect.isEmpty (Displacement.find Map.empty all [| "shop" |] 0 40L 40L) "it would overtake the loser")
+            let find = Displacement.find (Displacement.noOverflow ()) all [| "shop" |] 0
+            Expect.hasLength (find 20L 15L) 15 "as many as it needs"
+            Expect.isEmpty (find 40L 40L) "it would overtake the loser")
     ]

@@ -176,6 +176,14 @@ let private admission =
                 Expect.equal (second.Length, first.Length, again.Length) (3, 0, 0) "admitted connections"
             })
 
+        fullTest "gives a second user half of the places of one that has exceeded the limit" 12 true (fun full ->
+            task {
+                let! _ = full.Connect(1, numbered 13)
+                let! second = full.Connect(2, numbered 8)
+                let! first = full.Connect(1, numbered 2)
+                Expect.equal (second.Length, first.Length) (6, 0) "admitted connections"
+            })
+
         fullTest "leaves running clients alone if none holds many connections" 6 false (fun full ->
             task {
                 let! _ = full.Connect(0, [ "a"; "a"; "a"; "b"; "b"; "b" ])
