@@ -10,6 +10,9 @@ internal enum HttpWait
     /// <summary>The connection must stay: its request is being served, or it is one of the few kept alive.</summary>
     None,
 
+    /// <summary>A TLS client has yet to begin its first request. Starting processes can be slow.</summary>
+    Handshake,
+
     /// <summary>The client has yet to send or read, and has no admitted request.</summary>
     Client,
 

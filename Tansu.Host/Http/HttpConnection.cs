@@ -86,18 +86,19 @@ internal sealed class HttpConnection(Socket socket, HttpSlot slot, TimeProvider 
         using var late = ConnectionClosed.Register(Shut);
         try
         {
-            slot.Begin(HttpWait.Client);
             socket.NoDelay = true;
             await using var plain = new NetworkStream(socket, ownsSocket: false);
             await using var encrypted = tls is null ? null : new SslStream(plain, leaveInnerStreamOpen: true);
             if (encrypted is not null)
             {
+                slot.Begin(HttpWait.Handshake);
                 CloseAfter(HandshakeTime);
                 await HandshakeAsync(encrypted, tls!);
                 CloseAfter(Patience);
-                slot.Begin(HttpWait.Client);
+                _ = await encrypted.ReadAsync(Memory<byte>.Empty, ConnectionClosed);
             }
 
+            slot.Begin(HttpWait.Client);
             var pipes = new Pipes(encrypted ?? (Stream)plain);
             Transport = pipes;
             await ForgiveMissingHostAsync(pipes.Input);

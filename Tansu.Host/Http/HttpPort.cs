@@ -33,9 +33,6 @@ internal sealed class HttpPort : IAsyncDisposable
     private readonly RateLimitedLog _complaints;
     private readonly TimeProvider _timeProvider;
     private readonly CancellationTokenSource _stopping = new();
-
-    /// <summary>Limits the accepted connections without a slot. They hold no buffer.</summary>
-    private readonly SemaphoreSlim _withoutSlot = new(Backlog);
     private Lazy<Task<HttpServer>>? _server;
     private Task _accepting = Task.CompletedTask;
 
@@ -90,19 +87,21 @@ internal sealed class HttpPort : IAsyncDisposable
         }
 
         _stopping.Dispose();
-        _withoutSlot.Dispose();
     }
 
     /// <summary>Accepts connections until the port stops, and then waits for their end.</summary>
     private async Task AcceptAllAsync()
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        await using var slots = new HttpSlots(MaxConnections, _timeProvider, WarnOfEviction);
+        using var slots = new HttpSlots(MaxConnections, _timeProvider, WarnOfEviction);
+
+        // Connections without a slot hold no buffer.
+        using var room = new SemaphoreSlim(MaxConnections + Backlog);
         while (!_stopping.IsCancellationRequested)
         {
             try
             {
-                await AcceptAsync(slots);
+                await AcceptAsync(slots, room);
             }
             catch (Exception error) when (_stopping.IsCancellationRequested || error is ObjectDisposedException)
             {
@@ -118,13 +117,13 @@ internal sealed class HttpPort : IAsyncDisposable
             }
         }
 
-        for (var index = 0; index < Backlog; index++)
+        for (var index = 0; index < MaxConnections + Backlog; index++)
         {
-            await _withoutSlot.WaitAsync();
+            await room.WaitAsync();
         }
     }
 
-    private async Task AcceptAsync(HttpSlots slots)
+    private async Task AcceptAsync(HttpSlots slots, SemaphoreSlim room)
     {
         var socket = await _socket.AcceptAsync(_stopping.Token);
         try
@@ -132,8 +131,8 @@ internal sealed class HttpPort : IAsyncDisposable
             var client = HttpConnection.ClientOf(socket);
             if (_addresses.TryAdd(client.Address))
             {
-                await _withoutSlot.WaitAsync(_stopping.Token);
-                _ = ServeAsync(socket, client.Address, slots);
+                await room.WaitAsync(_stopping.Token);
+                _ = ServeAsync(socket, client.Address, slots, room);
                 socket = null;
                 return;
             }
@@ -152,21 +151,14 @@ internal sealed class HttpPort : IAsyncDisposable
     /// <summary>Waits for a client's first byte before it takes a slot, so silent clients block nobody.</summary>
     private async Task<HttpSlot> TakeSlotAsync(Socket socket, IPAddress address, HttpSlots slots)
     {
-        try
-        {
-            var patience = _tls is null ? HttpConnection.Patience : HttpConnection.HandshakeTime;
-            using var late = new CancellationTokenSource(patience, _timeProvider);
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, _stopping.Token);
-            await socket.ReceiveAsync(Memory<byte>.Empty, either.Token);
-            return await slots.TakeAsync(address, _stopping.Token);
-        }
-        finally
-        {
-            _withoutSlot.Release();
-        }
+        var patience = _tls is null ? HttpConnection.Patience : HttpConnection.HandshakeTime;
+        using var late = new CancellationTokenSource(patience, _timeProvider);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, _stopping.Token);
+        await socket.ReceiveAsync(Memory<byte>.Empty, either.Token);
+        return await slots.TakeAsync(address, _stopping.Token);
     }
 
-    private async Task ServeAsync(Socket socket, IPAddress address, HttpSlots slots)
+    private async Task ServeAsync(Socket socket, IPAddress address, HttpSlots slots, SemaphoreSlim room)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         HttpSlot? slot = null;
@@ -201,6 +193,8 @@ internal sealed class HttpPort : IAsyncDisposable
             {
                 slots.Release(slot);
             }
+
+            room.Release();
         }
     }
 

@@ -10,7 +10,7 @@ namespace Tansu.Host.Http;
 /// <param name="limit">The most open connections.</param>
 /// <param name="clock">The clock of the waits.</param>
 /// <param name="onEvicted">Receives the holder and its number of connections.</param>
-internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, int> onEvicted) : IAsyncDisposable
+internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, int> onEvicted) : IDisposable
 {
     /// <summary>The limit of a small broker. Admitted requests and idle connections alone cannot reach it.</summary>
     public const int MinLimit = 128;
@@ -122,14 +122,9 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
         _free.Release();
     }
 
-    /// <summary>Waits until all connections have ended.</summary>
-    public async ValueTask DisposeAsync()
+    /// <summary>To be called after all slots have been released.</summary>
+    public void Dispose()
     {
-        for (var index = 0; index < limit; index++)
-        {
-            await _free.WaitAsync();
-        }
-
         _free.Dispose();
         _first.Dispose();
     }
@@ -154,8 +149,10 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
             var isShared = _sharedAt is { } at && clock.GetElapsedTime(at) < SharedFor;
             var most = counts.Values.DefaultIfEmpty().Max();
             string[] waiters = [.. _waiting.Select(static slot => slot.Holder).Distinct().Take(2)];
-            bool DelaysOthers(HttpSlot slot) => slot.Wait == HttpWait.Client && waiters.Any(one => one != slot.Holder);
+            bool DelaysOthers(HttpSlot slot) =>
+                slot.Wait == HttpWait.Handshake && waiters.Any(one => one != slot.Holder);
             var stall = clock.GetElapsedTime(_servedAt);
+            bool IsStalled(HttpSlot slot, TimeSpan time) => stall >= time && slot.Waited >= time;
             int CountOf(HttpSlot slot) => counts.GetValueOrDefault(slot.Holder);
 
             // Many clients with a few requests each are ordinary load, which only has to queue.
@@ -165,12 +162,12 @@ internal sealed class HttpSlots(int limit, TimeProvider clock, Action<string, in
                 .Where(slot => !slot.IsEvicted && slot.Wait switch
                 {
                     HttpWait.Login or HttpWait.Quota => slot.Waited >= _grace,
-                    HttpWait.Client or HttpWait.Turn =>
-                        CountOf(slot) == most && stall >= PatienceWith(slot) && slot.Waited >= PatienceWith(slot),
+                    HttpWait.Client => IsStalled(slot, StallTime),
+                    HttpWait.Handshake or HttpWait.Turn => CountOf(slot) == most && IsStalled(slot, PatienceWith(slot)),
                     _ => false,
                 })
                 .MaxBy(slot => (slot.Wait is HttpWait.Login or HttpWait.Quota, CountOf(slot), slot.Waited));
-            abort = chosen?.Wait == HttpWait.Client ? _slots[chosen] : null;
+            abort = chosen?.Wait is HttpWait.Client or HttpWait.Handshake ? _slots[chosen] : null;
         }
 
         if (chosen is null)

@@ -170,44 +170,52 @@ let private slowStarts =
             Expect.allEqual statuses 200 "all are served"
         }
 
-let private slowClient =
-    testCaseTask "a full port leaves its only user the time for a request that has begun"
+let private silentCrowd =
+    testCaseTask "silent clients may use the free slots too"
     <| fun () ->
         task {
-            let time = ManualTime()
-            let slots = HttpSlots(1, time, fun _ _ -> ())
-            let! slow = slots.TakeAsync(IPAddress.Loopback, none)
-            slow.Begin HttpWait.Client
-            time.Advance HttpConnection.Patience
-            let next = slots.TakeAsync(IPAddress.Loopback, none)
-            Expect.isFalse slow.IsEvicted "evicted"
-            slots.Release slow
-            let! _ = next
-            ()
+            use! registry = Registry.Open()
+
+            for _ in 1..600 do
+                registry.Connect() |> ignore
+
+            let! status = registry.Send(head list "shop:right" 0).WaitAsync patience
+            Expect.equal status 200 "a client after them"
         }
 
-let private stalledClient =
-    testCaseTask "a full port closes a stalled client for one from another address"
-    <| fun () ->
-        task {
-            let time = ManualTime()
-            let slots = HttpSlots(1, time, fun _ _ -> ())
-            let! stalled = slots.TakeAsync(IPAddress.Loopback, none)
-            stalled.Begin HttpWait.Client
-            time.Advance(TimeSpan.FromSeconds 1.0)
-            let next = slots.TakeAsync(IPAddress.IPv6Loopback, none)
-            Expect.isTrue stalled.IsEvicted "evicted"
-            slots.Release stalled
-            let! _ = next
-            ()
-        }
+let private stalledClients = [
+    let own, other = IPAddress.Loopback, IPAddress.IPv6Loopback
+
+    for name, wait, seconds, address, isEvicted in
+        [
+            "closes a stalled request for a client from the same address", HttpWait.Client, 1.0, own, true
+            "leaves its only user the time to start with TLS", HttpWait.Handshake, 5.0, own, false
+            "closes a stalled handshake for a client from another address", HttpWait.Handshake, 1.0, other, true
+        ] ->
+        testCaseTask $"a full port {name}"
+        <| fun () ->
+            task {
+                let time = ManualTime()
+                use slots = new HttpSlots(1, time, fun _ _ -> ())
+                let! slow = slots.TakeAsync(own, none)
+                slow.Begin wait
+                time.Advance(TimeSpan.FromSeconds seconds)
+                let next = slots.TakeAsync(address, none)
+                Expect.equal slow.IsEvicted isEvicted "evicted"
+                slots.Release slow
+                let! _ = next
+                ()
+            }
+]
 
 let private burst =
     testCaseTask "a full port that finishes requests evicts none, even if it is shared and the queue is slow"
     <| fun () ->
         task {
             let time, evictions = ManualTime(), ref 0
-            let slots = HttpSlots(2, time, fun _ _ -> evictions.Value <- evictions.Value + 1)
+
+            use slots =
+                new HttpSlots(2, time, fun _ _ -> evictions.Value <- evictions.Value + 1)
 
             let take (user: string) (wait: HttpWait) =
                 task {
@@ -418,8 +426,8 @@ let tests =
         yield! mistakes
         loneUser
         slowStarts
-        slowClient
-        stalledClient
+        silentCrowd
+        yield! stalledClients
         burst
         guessing
         spraying
