@@ -20,7 +20,7 @@ type Place<'Item> = {
 type Holding<'Item> = {
     /// The holder's name; empty for all holders.
     HolderName: string
-    /// This name with the more general ones, which together identify the holder.
+    /// The name with all more general ones, which together identify the holder.
     HolderPath: string
     /// The places.
     Places: Place<'Item>[]
