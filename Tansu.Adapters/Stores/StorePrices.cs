@@ -2,7 +2,7 @@ using Tansu.Codec;
 
 namespace Tansu.Adapters.Stores;
 
-/// <summary>A store's list prices in US dollars, as docs/operations/sizing.md states them.</summary>
+/// <summary>A store's list prices in US dollars, as docs/operations/cost.md states them.</summary>
 /// <param name="Source">The provider and the offer that have these prices.</param>
 /// <param name="Put">The price of 1,000 PUT or LIST requests.</param>
 /// <param name="Get">The price of 1,000 GET or HEAD requests.</param>

@@ -101,7 +101,7 @@ let CommitInterval =
         (Unset "30 for s3 and azure, 0 for other stores")
         "The minimum time between two writes to one shard. A longer time means fewer requests to the store, and \
          higher produce latency."
-    |> explained "See [cost estimates](../operations/sizing.md#estimate-the-bill)."
+    |> explained "See [cost estimates](../operations/cost.md)."
 
 let NodeLease =
     flag

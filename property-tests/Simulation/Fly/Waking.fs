@@ -280,7 +280,7 @@ let private longWake (cluster: SleepingCluster) =
         Expect.equal (before, after) (true, false) "the offset before ten minutes, and after the next run"
     }
 
-/// Compares two days of hourly wakes with their row in sizing.md.
+/// Compares two days of hourly wakes with their row in cost.md.
 let private hourlyBill (cluster: SleepingCluster) =
     task {
         for _ in 1..48 do
@@ -296,7 +296,7 @@ let private hourlyBill (cluster: SleepingCluster) =
         let counts =
             S3RequestCounts(writes, int64 cluster.Requests.Count - writes, 0L, 0L, 0L)
 
-        let page = File.ReadLines $"{Machine.repository}/docs/operations/sizing.md"
+        let page = File.ReadLines $"{Machine.repository}/docs/operations/cost.md"
         let row = page |> Seq.find _.Contains("once an hour")
         let published = float (row.Split('$').[1].TrimEnd(' ', '|'))
         let counted = 15.0 * StorePrices.S3.PriceOf counts
