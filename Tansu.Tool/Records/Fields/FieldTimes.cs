@@ -13,6 +13,7 @@ internal static class FieldTimes
     private const long NanosPerMs = 1_000_000;
 
     private static readonly SearchValues<byte> InFraction = SearchValues.Create("0123456789.Z"u8);
+    private static readonly SearchValues<byte> InZone = SearchValues.Create("Zz+-UG"u8);
 
     private static ReadOnlySpan<byte> Shape => "0000-00-00T00:00:00"u8;
 
@@ -54,7 +55,7 @@ internal static class FieldTimes
 
     /// <summary>Whether an operand is a date or a time without a zone.</summary>
     public static bool IsLocal(ReadOnlySpan<byte> operand) =>
-        Of(operand) is not null && operand[DateLength..].IndexOfAny("Zz+-UG"u8) < 0;
+        Of(operand) is not null && operand[DateLength..].IndexOfAny(InZone) < 0;
 
     /// <summary>Whether a text begins as a time does, such as 2026-01, and so sorts rightly among times.</summary>
     public static bool IsBeginning(ReadOnlySpan<byte> text)
