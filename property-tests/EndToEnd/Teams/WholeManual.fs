@@ -127,7 +127,6 @@ let private guides (cluster: Cluster) =
     cluster.Do("ads", under "ads.tables." (quoted "../guides/tables.md" "tansu lake preview"))
 
     for context in [ "eu"; "us" ] do
-        write $"{context}.avsc" (avro context)
         cluster.Do("root", (quoted "../guides/schemas.md" "tansu acl create").Replace(".eu", $".{context}"))
 
     Expect.stringContains (follow cluster "ads" "schemas.md" id) """{"cents":250}""" "the decoded record"
