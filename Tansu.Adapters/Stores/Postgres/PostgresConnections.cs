@@ -156,8 +156,8 @@ internal sealed class PostgresConnections : IAsyncDisposable
 
         try
         {
-            // Probes of a slow server begin between two commits. If one took the log's connection, the next commit would
-            // wait several round trips for a new one, and peers would fence it.
+            // Probes of a slow server begin between two commits. If one took the log's connection, the next commit
+            // would wait several round trips for a new one, and peers would fence it.
             var leavesOne = request is { IsUpload: true, IsCommit: false, Bytes: < SpeedModule.BulkBytes }
                 && SpeedModule.recentLongWrite(TransferWindow.SecondsOf(TimeProvider.System), Speed) > TimeSpan.Zero;
             return await _transport.SendAsync(request, own => RunOnPoolAsync(run, leavesOne, own), cancellationToken)

@@ -37,7 +37,7 @@ internal sealed class PostgresPool(
     /// Takes a connection until the result is disposed. If the server rejects a new connection, waits for an open one.
     /// Throws the driver's errors.
     /// </summary>
-    /// <param name="leavesOne">Whether to open a connection instead of taking the last idle one, if there is room.</param>
+    /// <param name="leavesOne">Whether to leave the last idle connection, if there is room for a new one.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     public async ValueTask<Lease> RentAsync(bool leavesOne, CancellationToken cancellationToken)
     {
