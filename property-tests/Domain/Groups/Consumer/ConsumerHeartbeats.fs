@@ -133,6 +133,11 @@ let private epochs = [
         for epoch, number in [ 3, 3; 1, 0; 5, 0 ] do
             commit epoch number grown |> refusedWith _.IsStaleMemberEpoch
 
+        for numbers in [ [ 0; 3 ]; [ 3; 0 ] ] do
+            grown
+            |> commits (commitOf "a" 3 [ for number in numbers -> offset 1 number 7L ])
+            |> refusedWith _.IsStaleMemberEpoch
+
         Expect.isNonEmpty (committed (commit 2 3 revoking)) "a partition that is being given up"
 
         grown
