@@ -581,6 +581,42 @@ let private retention =
                 Expect.isGreaterThanOrEqual (Partition.sizeBytes state) 300_000L "but not too little"
             })
 
+        testCaseTask "retention.ms stops at the first batch with an unexpired record, in any order of times" (fun () ->
+            task {
+                let random = Random(int Check.seed)
+                let! one = openMember (MemorySpace())
+
+                let batches = [
+                    for index in 0L .. 19L -> List.init 3 (fun _ -> 3L * index + random.NextInt64 20L)
+                ]
+
+                for times in batches do
+                    let builder = RecordBatchBuilder()
+
+                    for time in times do
+                        builder.Append(time, Nullable(), Nullable(), ReadOnlySpan.Empty)
+
+                    let bytes = builder.Build()
+                    let batch = { sequenced (partition 0) 0 bytes with ProducerId = Absent.ProducerId }
+
+                    let command =
+                        AppendBatches [| { batch with LastOffsetDelta = 2; MaxTimestampMs = List.max times } |]
+
+                    do! one.replica.SubmitAsync(command, Payload [| ReadOnlyMemory bytes |], patience) :> Task
+
+                let! _ = pass (compactor kept one)
+                let state = stateOf one (partition 0)
+                Expect.equal state.Chunks.Count 1 "the batches share a chunk"
+
+                for limitMs in 0L .. 80L do
+                    let expired = batches |> List.takeWhile (List.forall (fun time -> time < limitMs))
+
+                    let! struct (start, _) =
+                        FirstChunkExpiry.LookAsync(one.reader, state, limitMs, limitMs, CancellationToken.None)
+
+                    Expect.equal start (3L * int64 expired.Length) $"the log start at {limitMs} ms"
+            })
+
         testCaseTask
             "compaction by key keeps the last record of each key at its offset, in as many passes as the memory takes"
             (fun () ->

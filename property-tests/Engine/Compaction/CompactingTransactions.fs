@@ -114,6 +114,43 @@ let tests =
                     Expect.equal (List.find (fun offset -> offset % 4L = 2L) left) listed.Head "the first stored one"
             })
 
+        testCaseTask "a listed abort keeps its marker after every job, wherever the map of keys fills up" (fun () ->
+            task {
+                for memoryBytes in 100L..50L..350L do
+                    let onUpload = ref ignore
+
+                    let watched =
+                        beforePuts (fun _ ->
+                            onUpload.Value()
+                            Task.CompletedTask)
+
+                    let! one = openThrough watched options 0L (MemorySpace())
+                    let! coordinator = coordinatorOf one
+
+                    for number in 1..12 do
+                        let! _ = coordinator.AddAsync("tx", addition, patience)
+                        do! write one (byte number) (number - 1) (int64 number)
+                        do! coordinator.EndAsync("tx", 7L, 0s, int64 number, number % 3 > 0, false, patience) :> Task
+
+                    let maintain memoryBytes rules =
+                        let options =
+                            CompactorOptions(ClaimLease = TimeSpan.Zero, MemoryBytes = memoryBytes)
+
+                        (Compacting.compactorWith options rules one).Maintain CancellationToken.None :> Task
+
+                    do! maintain 1_000_000L Compacting.kept
+                    let states = ResizeArray<Partition>()
+                    onUpload.Value <- fun () -> states.Add(Shard.partition (partition 0) one.replica.Current.State)
+                    do! maintain memoryBytes { Compacting.kept with Compacts = true }
+                    Expect.exists states (fun state -> state.CleanedToOffset > 0L) "compaction takes several jobs"
+
+                    // Without its marker, an abort would also hide the producer's later records.
+                    for state in states do
+                        let! records = one.reader.ReadAsync(state, 0L, 100_000, true, CancellationToken.None)
+                        let markers = [ for aborted in state.AbortedTransactions -> aborted.LastOffset ]
+                        Expect.containsAll (offsetsIn (records.Joined())) markers $"with {memoryBytes} bytes"
+            })
+
         testCaseTask "keeps the committed record until another one of its key has committed" (fun () ->
             task {
                 let! one = openMember (MemorySpace())
