@@ -40,6 +40,7 @@ let tests =
         ReadingAhead.tests
         Retaining.tests
         Slicing.tests
+        TableReading.tests
         Planning.tests
         Costs.tests
         CompactionCosts.tests
