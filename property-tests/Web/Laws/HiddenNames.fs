@@ -59,6 +59,8 @@ let private entangle (sites: Sites) =
     registry.Add($"{secret}-referring-value", schemaOf "Referring" reference)
     |> ignore
 
+    let alias = "{'alias':'guessed-value'}"
+    registry.Is("PUT /config/shown-alias-value", alias, alias)
     wait (grant desk [ creation $"User:{secret}" Operation.Read ResourceType.Topic "shown" ])
     wait (desk.Create("shown-wide", 300, [])) |> ignore
     sites.Commit("shown-large", "shown-wide", [ for partition in 0..299 -> partition, 0L ], 4000)
@@ -108,7 +110,15 @@ let private parametersInSources () =
 /// Values for parameters, and for the star after a segment of a path. Others get `true` or a small number.
 let private valuesOf (sites: Sites) =
     let topics = [ "shown"; "shown"; "guessed"; "shown-deleted" ]
-    let subjects = [ "shown-value"; "shown-key"; "guessed-value"; ":.other:shown-value" ]
+
+    let subjects = [
+        "shown-value"
+        "shown-key"
+        "guessed-value"
+        "shown-alias-value"
+        ":.other:shown-value"
+    ]
+
     let nowMs = string (DateTimeOffset.UtcNow.ToUnixTimeMilliseconds())
 
     let guids = [
@@ -136,6 +146,7 @@ let private valuesOf (sites: Sites) =
         "value", [ nowMs; "1" ]
         "name", [ "retention.ms" ]
         "part", [ "value" ]
+        "aliases", [ "true" ]
         "ranges", [ "0.0.5" ]
         "length", [ "2h" ]
         "versions", [ "1"; "latest" ]
