@@ -29,6 +29,7 @@ let tests =
             Groups.tests
             Tier.all ManyNames.tests
             Tier.all ShareGroups.tests
+            MirrorVerdicts.groups
             Tier.all MirrorVerdicts.tests
             Tier.all StreamsGroups.tests
             Tier.all DailyJobs.tests

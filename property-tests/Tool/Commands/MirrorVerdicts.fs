@@ -501,6 +501,28 @@ let private lostEnd =
                 ]
                 "with compaction")
 
+let groups =
+    scene "a mirrored group's offset never passes the end of the copy" (fun source target ->
+        source.Run "topic create t" |> ignore
+        source.Write("t", 1)
+        let key = TopicPartition("t", 0)
+
+        source.Admin.CommitOffsetsAsync("billing", readOnlyDict [ key, 3L ], none)
+        |> wait
+        |> ignore
+
+        for expected, result in
+            [
+                1L, "ahead of the copy"
+                2L, "ahead of the copy"
+                3L, "ready to move"
+                3L, "ready to move"
+            ] do
+            Expect.equal (mirror 0 source target "--json" |> each "groups" [ "result" ]) [ result ] "the group"
+            let committed = target.Admin.CommittedOffsetsAsync("billing", none) |> wait
+            Expect.equal committed[key].Offset expected "the offset at the target"
+            source.Write("t", 1))
+
 let tests =
     testList "the mirror's verdict" [
         access
