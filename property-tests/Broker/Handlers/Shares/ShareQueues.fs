@@ -335,6 +335,44 @@ let private locks =
                 })
 
         queueTest
+            "exactly the committed records are delivered, however the transactions of producers interleave"
+            0
+            [ "share.isolation.level", "read_committed" ]
+            (fun rig node a _ ->
+                task {
+                    let random, committed = rig.Scheduler.Random, ResizeArray<int>()
+                    let producers = [ for id in 1..3 -> TransactionRig.Transactor($"id-{id}", true), ResizeArray() ]
+
+                    let step (producer: TransactionRig.Transactor, pending: ResizeArray<int>) isLast (desk: Desk) =
+                        task {
+                            pending.Add(int (desk.Partition("t", 0).HighWatermark))
+                            let! _ = producer.Produce(desk, "t", [ 0, "value" ])
+
+                            if isLast then
+                                let isCommit = random.Next 2 = 0
+                                do! producer.End(desk, isCommit)
+                                committed.AddRange(if isCommit then pending else ResizeArray())
+                                pending.Clear()
+                        }
+
+                    for producer, _ in producers do
+                        do! node.Do(fun desk -> producer.Initialize desk)
+
+                    for _ in 1..60 do
+                        do! node.Do(step (List.randomChoiceWith random producers) (random.Next 3 = 0))
+
+                    for producer in producers do
+                        do! node.Do(step producer true)
+
+                    let! response = a.Fetch(ignore, [])
+
+                    let delivered =
+                        acquired response |> List.collect (fun (first, last, _) -> [ first..last ])
+
+                    Expect.equal delivered (List.sort (List.ofSeq committed)) "the offsets"
+                })
+
+        queueTest
             "rejected records go to the dead-letter topic only if it asks for them"
             3
             [ "errors.deadletterqueue.copy.record.enable", "true" ]
@@ -584,6 +622,35 @@ let private brokers =
                 let! b = worker other "b" topicId
                 do! configure one "g" [ "share.auto.offset.reset", "earliest" ]
                 do! b.Expect(9, [ 0, 3, 1 ], "the records from before the first fetch")
+            })
+
+        rigTest "a rejected record is a dead letter or comes again, whenever its holder crashes" (fun rig ->
+            task {
+                let! one = rig.Start()
+
+                let! _ =
+                    one.Do(fun desk -> desk.Create("dlq.t", 1, [ "errors.deadletterqueue.group.enable", "true" ]))
+
+                let! topicId = queue one 1 1 [ "errors.deadletterqueue.topic.name", "dlq.t" ]
+                let! a = worker one "a" topicId
+                do! a.Expect(1, [ 0, 0, 1 ], "the record")
+                one.Slow(seconds 1.0)
+                let rejecting = rig.Spawn(fun () -> a.Acknowledge [ 0, 0, [ reject ] ])
+                let seen = ResizeArray()
+
+                // A crash may leave any of these states.
+                for _ in 1..30 do
+                    do! rig.Sleep(seconds 0.1)
+                    let group = one.Desk.Broker.Cluster.Shards[0].Replica.Current.State.Groups["g"]
+                    let stored = (Tansu.Domain.ShareState.ofGroup group).Progress[topicId].[0]
+                    seen.Add(stored.ShareStartOffset, one.Desk.Partition("dlq.t", 0).HighWatermark)
+
+                do! rejecting
+
+                Expect.sequenceEqual
+                    (Seq.distinct seen)
+                    [ 0L, 0L; 0L, 1L; 1L, 1L ]
+                    "the start offset, and the dead letters"
             })
 
         twoTest "a holder with locks keeps the partition" (fun rig _ a b ->
