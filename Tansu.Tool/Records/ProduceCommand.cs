@@ -302,7 +302,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         {
             { Partition: >= 0 } when task.KeepsPartitions => record.Partition,
             _ when task.Partition >= 0 => task.Partition,
-            { Key: { } key } => Noted(await _placeKey!(key, CancellationToken.None), record),
+            { Key: { } key } => Noted(await _placeKey!(key, record.Value is null, CancellationToken.None), record),
             // Records of one partition stay together, and so keep their order.
             { Partition: >= 0 } => record.Partition % partitionCount,
             _ => _inTurn % partitionCount,

@@ -163,7 +163,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
             return partition;
         }
 
-        var place = await target.Place(record.Key.GetValueOrDefault(), token);
+        var place = await target.Place(record.Key.GetValueOrDefault(), record.Value is null, token);
         if (place.Note is not null)
         {
             target.Notes.Add(place.Note);

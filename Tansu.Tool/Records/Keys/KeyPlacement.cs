@@ -9,7 +9,7 @@ namespace Tansu.Tool.Records;
 internal readonly record struct KeyPlace(int Partition, string? Note = null, bool IsDoubtful = false);
 
 /// <summary>Chooses the partition of a key.</summary>
-internal delegate ValueTask<KeyPlace> KeyPlacer(ReadOnlyMemory<byte> key, CancellationToken token);
+internal delegate ValueTask<KeyPlace> KeyPlacer(ReadOnlyMemory<byte> key, bool isTombstone, CancellationToken token);
 
 /// <summary>
 /// Places keys beside their earlier records. Clients differ in their hashes, and a record in another partition neither
@@ -63,10 +63,10 @@ internal sealed class KeyPlacement
 
     /// <summary>Places keys by one hash, without reading the topic.</summary>
     public static KeyPlacer By(KeyHash hash, int partitionCount) =>
-        (key, _) => new(new KeyPlace(hash.PartitionOf(key.Span, partitionCount)));
+        (key, _, _) => new(new KeyPlace(hash.PartitionOf(key.Span, partitionCount)));
 
     /// <summary>Chooses a partition, as a <see cref="KeyPlacer"/>.</summary>
-    public async ValueTask<KeyPlace> PlaceAsync(ReadOnlyMemory<byte> key, CancellationToken token)
+    public async ValueTask<KeyPlace> PlaceAsync(ReadOnlyMemory<byte> key, bool isTombstone, CancellationToken token)
     {
         if (!_hasSampled && _partitionCount > 1)
         {
@@ -76,10 +76,11 @@ internal sealed class KeyPlacement
 
         // A sample of tombstones, or of very few keys, confirms nothing.
         var needsSearch = _index.Contradicts(Usual) || (_index.Votes < MinVotes && _index.HomesOf(key.Span) is []);
+
+        // A tombstone's key exists somewhere, so the search is worth its time.
+        _scan.YieldsToQuota = needsSearch && !isTombstone && IsUniform(_vote ?? HoldVote());
         while (needsSearch && _hasSampled && _searches && _searchCount < 2 && _scan.CanSearch && !IsSettled(key.Span))
         {
-            _scan.YieldsToQuota = IsUniform(_vote ?? HoldVote());
-
             // A single key needs only its candidates. More keys are a list, for which a joint read saves round trips.
             await _scan.SearchAsync(++_searchCount == 1 ? SearchedFor(key.Span) : AllPartitions(), token);
         }

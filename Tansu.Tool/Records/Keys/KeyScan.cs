@@ -63,7 +63,8 @@ internal sealed class KeyScan(
 
     private long SearchBytesLeft => limits.SearchBytes - _searchedBytes;
 
-    private bool MayFetch => !HasFailed && !_hasMetQuota && !index.IsFull && _searching.Elapsed < limits.Time;
+    private bool MayFetch =>
+        !HasFailed && !(_hasMetQuota && YieldsToQuota) && !index.IsFull && _searching.Elapsed < limits.Time;
 
     /// <summary>Whether all records of a partition have been read.</summary>
     public bool HasRead(int partition) => _readUpTo[partition] >= _ends[partition];
@@ -167,7 +168,7 @@ internal sealed class KeyScan(
                     Take(data, positions);
                 }
 
-                _hasMetQuota |= _isThrottled && YieldsToQuota;
+                _hasMetQuota |= _isThrottled && _searching.IsRunning;
             });
         }
 

@@ -120,7 +120,7 @@ let private limited (user: User, bootstrap: string) =
         let placement = KeyPlacement(client, topic, 6, true, limits, bytes)
 
         let places = [
-            for key in bytes -> placement.PlaceAsync(key, CancellationToken.None).AsTask().Result
+            for key in bytes -> placement.PlaceAsync(key, false, CancellationToken.None).AsTask().Result
         ]
 
         places, fetches.Value
@@ -188,6 +188,17 @@ let private grownUnderQuota (user: User, _) =
     user.Run "quota delete --user default consumer_byte_rate"
     Expect.equal (List.map fst (live user "t")) (List.sort (List.except deleted keys)) "the remaining keys"
 
+let private hiddenUnderQuota (user: User, _) =
+    let value, hidden = String('v', 1000), named "java" 30
+    create user "t"
+    write user "t --partitioner crc32" value (named "first" 4000) |> ignore
+    write user "t --partitioner murmur2" value hidden |> ignore
+    write user "t --partitioner crc32" value (named "last" 12_000) |> ignore
+    user.Run "quota set --user default consumer_byte_rate=700000"
+    write user "t" "" hidden |> ignore
+    user.Run "quota delete --user default consumer_byte_rate"
+    Expect.isEmpty (live user "t" |> List.filter (fun (key, _) -> List.contains key hidden)) "live keys"
+
 let private asKcat (user: User, bootstrap: string) =
     use scratch = new Scratch()
     let settings = IO.Path.Combine(scratch.Path, "kcat.conf")
@@ -233,6 +244,7 @@ let tests =
                 Tier.ci, "-P places keys as kcat does", asKcat
                 Tier.all, "a quota ends the search for a key", underQuota
                 Tier.all, "a quota does not end the search in a topic that has got more partitions", grownUnderQuota
+                Tier.all, "a quota does not end the search for a tombstone's key", hiddenUnderQuota
                 Tier.all, "tombstones find keys in other and in several partitions", severalPlaces
                 Tier.all, "a search is bounded, and reports the keys that it may have missed", limited
             ] do
