@@ -41,6 +41,18 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
         }
     }
 
+    /// <summary>Whether a rejected newcomer may wait for a place, and leave room for others to log in.</summary>
+    public bool HasRoomToWait
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return _newcomers.Count <= ExtraPlaces / 2;
+            }
+        }
+    }
+
     /// <summary>Leaves out connections in their login, since closing one would look like a wrong password.</summary>
     private HolderCensus<Connection> Census => field ??= new(
         _admitted.Keys.Where(static one => !one.Wire.AwaitsLogin || one.Wire.Age >= MaxLoginTime), PlaceOf, clock);

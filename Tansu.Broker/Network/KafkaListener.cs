@@ -306,7 +306,8 @@ public sealed class KafkaListener : IAsyncDisposable
         var wire = connection.Wire;
         var mayWait = connection.Info.Login is not null && connection.Info.Has(Quirk.FailsWhenClosedAfterLogin);
         var closed = _resources.Admission.Identify(connection, clientId);
-        while (closed == connection && mayWait && wire.Age < MaxPlaceWait && !wire.IsStopping)
+        while (closed == connection && mayWait && wire.Age < MaxPlaceWait && !wire.IsStopping
+            && _resources.Admission.HasRoomToWait)
         {
             await Task.Delay(PlaceCheckInterval, _options.TimeProvider).ConfigureAwait(false);
             closed = _resources.Admission.Identify(connection, clientId);

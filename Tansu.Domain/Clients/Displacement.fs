@@ -40,7 +40,7 @@ type Overflow = {
     Claims: Map<string, int64>
     /// The holders that were the last to grow among their peers.
     LastToGrow: Set<string>
-    /// The holders that were also the first to exceed the limit.
+    /// The first of those that exceeded the limit as the largest among their peers.
     Causes: Set<string>
     /// The last time at which a newcomer exceeded the limit.
     ExceededAtMs: int64
@@ -112,16 +112,23 @@ module Displacement =
             | [||] -> [||]
             | large -> Array.append [| large |] (Array.collect peersIn large)
 
-        if overflow.LastToGrow.IsEmpty then
+        if overflow.Causes.IsEmpty then
             let peers = peersIn all
 
-            let last =
-                set [ for large in peers -> (Array.minBy _.MedianAgeMs large).HolderPath ]
+            let pathsBy choose =
+                set [ for large in peers -> (choose large).HolderPath ]
+
+            let claims, last =
+                if overflow.LastToGrow.IsEmpty then
+                    Map [ for one in Array.concat peers -> one.HolderPath, one.Weight ],
+                    pathsBy (Array.minBy _.MedianAgeMs)
+                else
+                    overflow.Claims, overflow.LastToGrow
 
             {
-                Claims = Map [ for one in Array.concat peers -> one.HolderPath, one.Weight ]
+                Claims = claims
                 LastToGrow = last
-                Causes = Set.intersect last (set (Array.scan pathOf "" names))
+                Causes = Set.intersectMany [ last; pathsBy (Array.maxBy _.Weight); set (Array.scan pathOf "" names) ]
                 ExceededAtMs = nowMs
             }
         else

@@ -93,6 +93,15 @@ let tests =
                 let even = List.replicate 31 (place "shop" 10L 0L) @ busy "ads" 33
                 Expect.equal (suspectAfter overflow even) "ads" "the cause")
 
+        testCase "a busy leak gives half even if a short job was the first to exceed the limit" (fun () ->
+            let places = busy "ads" 64
+            let overflow = firstBy "job" places |> exceed 1000L "ads" places
+            Expect.equal (losersAfter overflow (place "mail" 0L 0L) 0 places) [ "ads", 32 ] "lost")
+
+        testCase "a young team that meets the limit beside a larger holder loses at most an eighth" (fun () ->
+            let places = steady "ads" 44 0L @ busy "shop" 20
+            Expect.equal (losersAfter (firstBy "shop" places) (place "mail" 0L 0L) 0 places) [ "shop", 8 ] "lost")
+
         testCase "a leak without logins gives half to another client id or address" (fun () ->
             let places = busy "guest/app/one" 64
 

@@ -158,6 +158,18 @@ let private admission =
                 Expect.isTrue isServed "once there is room"
             })
 
+        fullTest "lets only half of the extra places wait" 4 true (fun full ->
+            task {
+                let! _ = full.Connect(100, numbered 4)
+                let watch = Diagnostics.Stopwatch.StartNew()
+                let late = [ for _ in 0 .. ConnectionAdmission.ExtraPlaces / 2 -> full.Open() ]
+                let! loggedIn = full.CountServed(late, 100)
+                Expect.equal loggedIn late.Length "finished logins"
+                let! isServed = full.IsServed(late.Head, 100, "late")
+                Expect.isFalse isServed "the first request"
+                Expect.isLessThan watch.Elapsed.TotalSeconds 9.0 "rejected before the wait for a place would end"
+            })
+
         fullTest "finishes the logins of many clients that connect at once" 4 true (fun full ->
             task {
                 let! _ = full.Connect(1, numbered 4)
