@@ -70,39 +70,41 @@ let private windows = [
     }
 ]
 
-/// Returns the produce window of a database, and a function that commits its admitted requests in the given time.
+/// Returns the produce window of a database, and a function that commits its admitted requests after a delay.
 let private ofDatabase () =
     let time = ManualTime()
 
     let window =
         ProduceWindow.For(ReplicaOptions(EntryBacklog = TimeSpan.FromSeconds 2.0, TimeProvider = time))
 
-    let round (seconds: float) =
+    let round (secondsOf: int -> float) =
         let slots = List.init 100 (fun _ -> window.Enter(int megabyte, false))
         let running, waiting = List.splitAt (admitted slots) slots
         waiting |> List.iter _.Dispose()
-        time.Advance(TimeSpan.FromSeconds seconds)
+        time.Advance(TimeSpan.FromSeconds(secondsOf running.Length))
         running |> List.iter _.Complete()
         running.Length
 
     window, time, round
 
+let private quickly (_: int) = 0.01
+
 let private databaseWindows = [
     test "a database's window doubles with each commit up to a few entries, and starts again after a pause" {
         let _, time, round = ofDatabase ()
-        Expect.equal (List.init 7 (fun _ -> round 0.01)) [ 1; 4; 8; 16; 32; 34; 34 ] "megabytes per commit"
+        Expect.equal (List.init 7 (fun _ -> round quickly)) [ 1; 4; 8; 16; 32; 34; 34 ] "megabytes per commit"
         time.Advance(TimeSpan.FromSeconds 20.0)
-        Expect.equal (round 0.01) 3 "after the pause"
+        Expect.equal (round quickly) 3 "after the pause"
     }
 
     test "a database that becomes slow gets two seconds' worth" {
         let _, _, round = ofDatabase ()
-        let mutable count = List.init 7 (fun _ -> round 0.01) |> List.last
+        List.init 7 (fun _ -> round quickly) |> ignore
 
-        for _ in 1..10 do
-            count <- round (float count / 4.0)
-
-        Expect.isTrue (count >= 8 && count <= 10) $"{count} MB in flight at 4 MB/s"
+        for count in
+            List.init 10 (fun _ -> round (fun megabytes -> float megabytes / 4.0))
+            |> List.skip 2 do
+            Expect.isTrue (count >= 8 && count <= 10) $"{count} MB in flight at 4 MB/s"
     }
 
     test "a distant database gets a burst at once, and is named as the cause of an overload" {
