@@ -135,7 +135,10 @@ module Speed =
             }
 
     /// Whether to measure the round trip with a small write. Large writes alone cannot tell it from the bandwidth.
-    let isProbeDue (probedAt: float) (speed: Speed) = speed.LongWriteAt - probedAt >= 3.0
+    /// A probe takes a connection, so a write that the known round trip explains gets none.
+    let isProbeDue (probedAt: float) (speed: Speed) =
+        speed.LongWriteAt - probedAt >= 3.0
+        && speed.LongWrite - speed.RoundTrip >= SlowSeconds
 
     /// The time of a large write, if one has lately taken long; otherwise zero.
     let recentLongWrite (now: float) (speed: Speed) =

@@ -72,6 +72,11 @@ let tests =
             Expect.equal (after 0.7 200e6, after 0.001 1e6) ((true, true), (false, false)) "late, with full entries"
         }
 
+        test "a database that is only distant gets no probe" {
+            let speed = write 0.3 200e6 [ 1L; 1L; 700_000L ] Speed.unknown
+            Expect.isFalse (Speed.isProbeDue -10.0 speed) "a probe is due"
+        }
+
         test "a long write counts for 15 s" {
             let speed = write 0.0 1e6 [ 2_000_000L ] Speed.unknown
             let seconds = [ for now in [ 16.0; 18.0 ] -> (Speed.recentLongWrite now speed).TotalSeconds ]
