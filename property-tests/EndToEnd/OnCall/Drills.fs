@@ -98,11 +98,11 @@ let private unknownHost () =
         gateway.Switch Forwarding
 
     resolve hostName ()
-    // No server listens at this address.
-    File.WriteAllText($"{scratch.Path}/resolv.conf", "nameserver 127.53.255.254\n")
+    // The name must be unknown. If a DNS server were only unreachable, brokers would use the last address.
+    File.WriteAllText($"{scratch.Path}/nsswitch.conf", "hosts: files\n")
 
     let script =
-        "for file in hosts resolv.conf; do mount --bind \"$0/$file\" /etc/$file || exit; done; exec \"$@\""
+        "for file in hosts nsswitch.conf; do mount --bind \"$0/$file\" /etc/$file || exit; done; exec \"$@\""
 
     let command = [ "unshare"; "--map-root-user"; "--mount"; "sh"; "-c"; script; scratch.Path ]
 
