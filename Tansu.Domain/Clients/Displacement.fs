@@ -38,9 +38,9 @@ type Holding<'Item> = {
 type Overflow = {
     /// The weights that they had, and may return to.
     Claims: Map<string, int64>
-    /// The holders that were the last to grow among their peers.
-    LastToGrow: Set<string>
-    /// The first of those that exceeded the limit as the largest among their peers.
+    /// The holders that were the last to grow among their peers, with their weights then.
+    LastToGrow: Map<string, int64>
+    /// Those of them that have exceeded the limit as the largest among their peers.
     Causes: Set<string>
     /// The last time at which a newcomer exceeded the limit.
     ExceededAtMs: int64
@@ -96,7 +96,7 @@ module Displacement =
         parts |> Array.filter (fun one -> one.Weight > shareOf all)
 
     /// The state before a limit is reached.
-    let noOverflow () = { Claims = Map.empty; LastToGrow = Set.empty; Causes = Set.empty; ExceededAtMs = 0L }
+    let noOverflow () = { Claims = Map.empty; LastToGrow = Map.empty; Causes = Set.empty; ExceededAtMs = 0L }
 
     /// Forgets an overflow once no newcomer has exceeded the limit for ten minutes.
     let recent (nowMs: int64) (overflow: Overflow) =
@@ -107,32 +107,50 @@ module Displacement =
 
     /// Notes that a newcomer with these names exceeds the limit.
     let exceed (nowMs: int64) (all: Holding<'Item>) (names: string[]) (overflow: Overflow) =
-        let rec peersIn (holding: Holding<'Item>) =
+        let isFirst = overflow.LastToGrow.IsEmpty
+        let exceeding = Array.scan pathOf "" names
+
+        let rec note (state: Overflow) (holding: Holding<'Item>) =
             match largeAmong all holding.Parts.Value with
-            | [||] -> [||]
-            | large -> Array.append [| large |] (Array.collect peersIn large)
+            | [||] -> state
+            | large ->
+                let last, largest = Array.minBy _.MedianAgeMs large, Array.maxBy _.Weight large
 
-        if overflow.Causes.IsEmpty then
-            let peers = peersIn all
+                let lastToGrow =
+                    if
+                        holding.Parts.Value
+                        |> Array.exists (_.HolderPath >> state.LastToGrow.ContainsKey)
+                    then
+                        state.LastToGrow
+                    else
+                        state.LastToGrow.Add(last.HolderPath, last.Weight)
 
-            let pathsBy choose =
-                set [ for large in peers -> (choose large).HolderPath ]
+                // A holder that only reconnects after a displacement has not grown.
+                let isCause =
+                    Array.contains largest.HolderPath exceeding
+                    && lastToGrow.TryFind largest.HolderPath |> Option.exists ((>=) largest.Weight)
 
-            let claims, last =
-                if overflow.LastToGrow.IsEmpty then
-                    Map [ for one in Array.concat peers -> one.HolderPath, one.Weight ],
-                    pathsBy (Array.minBy _.MedianAgeMs)
-                else
-                    overflow.Claims, overflow.LastToGrow
+                let claim claims one =
+                    Map.add one.HolderPath one.Weight claims
 
-            {
-                Claims = claims
-                LastToGrow = last
-                Causes = Set.intersectMany [ last; pathsBy (Array.maxBy _.Weight); set (Array.scan pathOf "" names) ]
-                ExceededAtMs = nowMs
-            }
-        else
-            { overflow with ExceededAtMs = nowMs }
+                let next = {
+                    Claims =
+                        if isFirst then
+                            Array.fold claim state.Claims large
+                        else
+                            state.Claims
+                    LastToGrow = lastToGrow
+                    Causes =
+                        if isCause then
+                            state.Causes.Add largest.HolderPath
+                        else
+                            state.Causes
+                    ExceededAtMs = nowMs
+                }
+
+                Array.fold note next large
+
+        note { overflow with ExceededAtMs = nowMs } all
 
     /// Keeps a displaced holder from taking its places back.
     let displaced (names: string[]) (overflow: Overflow) = {
@@ -148,7 +166,7 @@ module Displacement =
         | _, [||] ->
             large
             |> Array.minBy (fun one ->
-                if overflow.LastToGrow.Contains one.HolderPath then
+                if overflow.LastToGrow.ContainsKey one.HolderPath then
                     -1L
                 else
                     one.MedianAgeMs)

@@ -94,9 +94,23 @@ let tests =
                 Expect.equal (suspectAfter overflow even) "ads" "the cause")
 
         testCase "a busy leak gives half even if a short job was the first to exceed the limit" (fun () ->
-            let places = busy "ads" 64
-            let overflow = firstBy "job" places |> exceed 1000L "ads" places
-            Expect.equal (losersAfter overflow (place "mail" 0L 0L) 0 places) [ "ads", 32 ] "lost")
+            for user, sharedNames in [ "", 0; "guest/", 1 ] do
+                for ofJob in [ 0; 10 ] do
+                    let leak count = steady $"{user}ads" count 0L
+                    let first = firstBy $"{user}job" (leak (64 - ofJob) @ busy $"{user}job" ofJob)
+                    let overflow = exceed 1000L $"{user}ads" (leak 64) first
+                    let lost = losersAfter overflow (place $"{user}mail" 0L 0L) sharedNames (leak 64)
+                    Expect.equal lost [ $"{user}ads", 32 ] $"after a job with {ofJob} places")
+
+        testCase "a team that reconnects after a displacement does not become the cause" (fun () ->
+            let places = steady "shop" 56 0L @ busy "ads" 8
+
+            let overflow =
+                firstBy "ads" (steady "shop" 58 0L @ busy "ads" 6)
+                |> Displacement.displaced [| "shop" |]
+                |> exceed 1000L "shop" places
+
+            Expect.isEmpty (losersAfter overflow (place "ads" 0L 0L) 0 places) "displaced")
 
         testCase "a young team that meets the limit beside a larger holder loses at most an eighth" (fun () ->
             let places = steady "ads" 44 0L @ busy "shop" 20
