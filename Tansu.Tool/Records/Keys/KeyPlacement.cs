@@ -83,6 +83,9 @@ internal sealed class KeyPlacement
         {
             // A single key needs only its candidates. More keys are a list, for which a joint read saves round trips.
             await _scan.SearchAsync(++_searchCount == 1 ? SearchedFor(key.Span) : AllPartitions(), token);
+
+            // A later tombstone resumes a search that a quota has ended.
+            _searchCount = _scan.HasYielded ? 1 : _searchCount;
         }
 
         return Place(key.Span);

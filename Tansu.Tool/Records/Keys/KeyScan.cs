@@ -52,6 +52,9 @@ internal sealed class KeyScan(
     /// <summary>Whether a quota ends a search, because the sample alone places nearly all keys.</summary>
     public bool YieldsToQuota { get; set; }
 
+    /// <summary>Whether a quota has ended the searches, for as long as <see cref="YieldsToQuota"/> is set.</summary>
+    public bool HasYielded => _hasMetQuota && YieldsToQuota;
+
     /// <summary>Whether a request has failed, as it does without the Read ACL.</summary>
     public bool HasFailed { get; private set; }
 
@@ -63,8 +66,7 @@ internal sealed class KeyScan(
 
     private long SearchBytesLeft => limits.SearchBytes - _searchedBytes;
 
-    private bool MayFetch =>
-        !HasFailed && !(_hasMetQuota && YieldsToQuota) && !index.IsFull && _searching.Elapsed < limits.Time;
+    private bool MayFetch => !HasFailed && !HasYielded && !index.IsFull && _searching.Elapsed < limits.Time;
 
     /// <summary>Whether all records of a partition have been read.</summary>
     public bool HasRead(int partition) => _readUpTo[partition] >= _ends[partition];

@@ -195,7 +195,11 @@ let private hiddenUnderQuota (user: User, _) =
     write user "t --partitioner murmur2" value hidden |> ignore
     write user "t --partitioner crc32" value (named "last" 12_000) |> ignore
     user.Run "quota set --user default consumer_byte_rate=700000"
-    write user "t" "" hidden |> ignore
+
+    let lines =
+        [ for key in named "new" 20 -> $"{key}=v" ] @ [ for key in hidden -> $"{key}=" ]
+
+    user.Cat("produce t -K= --null-value ", lines) |> ignore
     user.Run "quota delete --user default consumer_byte_rate"
     Expect.isEmpty (live user "t" |> List.filter (fun (key, _) -> List.contains key hidden)) "live keys"
 
