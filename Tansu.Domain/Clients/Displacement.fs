@@ -38,9 +38,9 @@ type Holding<'Item> = {
 type Overflow = {
     /// The weights that they had, and may return to.
     Claims: Map<string, int64>
-    /// The holders that were the last to grow among their peers, with their weights then.
+    /// The holders that were the last to grow among their peers, each with the weight from which it can be a cause.
     LastToGrow: Map<string, int64>
-    /// Those of them that have exceeded the limit as the largest among their peers.
+    /// The subset that has exceeded the limit as the largest among its peers.
     Causes: Set<string>
     /// The last time at which a newcomer exceeded the limit.
     ExceededAtMs: int64
@@ -95,6 +95,9 @@ module Displacement =
     let private largeAmong (all: Holding<'Item>) (parts: Holding<'Item>[]) =
         parts |> Array.filter (fun one -> one.Weight > shareOf all)
 
+    let private claimOf (overflow: Overflow) path =
+        defaultArg (overflow.Claims.TryFind path) 0L
+
     /// The state before a limit is reached.
     let noOverflow () = { Claims = Map.empty; LastToGrow = Map.empty; Causes = Set.empty; ExceededAtMs = 0L }
 
@@ -116,16 +119,23 @@ module Displacement =
             | large ->
                 let last, largest = Array.minBy _.MedianAgeMs large, Array.maxBy _.Weight large
 
-                let lastToGrow =
-                    if
-                        holding.Parts.Value
-                        |> Array.exists (_.HolderPath >> state.LastToGrow.ContainsKey)
-                    then
-                        state.LastToGrow
-                    else
-                        state.LastToGrow.Add(last.HolderPath, last.Weight)
+                let isKnown =
+                    holding.Parts.Value
+                    |> Array.exists (_.HolderPath >> state.LastToGrow.ContainsKey)
 
-                // A holder that only reconnects after a displacement has not grown.
+                // The known holder may have had only a burst, which must not hide a later leak.
+                let hasOvertaken =
+                    last.Weight > claimOf state last.HolderPath
+                    && Array.sumBy (fun one -> if one.Weight >= last.Weight then 1 else 0) large = 1
+
+                // Without a large peer, age proves no growth, and a holder may only reconnect after a displacement.
+                let lastToGrow =
+                    match large with
+                    | [| _ |] when not isKnown -> state.LastToGrow.Add(last.HolderPath, last.Weight)
+                    | [| _ |] -> state.LastToGrow
+                    | _ when hasOvertaken || not isKnown -> state.LastToGrow.Add(last.HolderPath, 0L)
+                    | _ -> state.LastToGrow
+
                 let isCause =
                     Array.contains largest.HolderPath exceeding
                     && lastToGrow.TryFind largest.HolderPath |> Option.exists ((>=) largest.Weight)
@@ -164,12 +174,9 @@ module Displacement =
         match large, Array.filter isMostlyIdle large with
         | [||], _ -> parts |> Array.maxBy _.Weight
         | _, [||] ->
-            large
-            |> Array.minBy (fun one ->
-                if overflow.LastToGrow.ContainsKey one.HolderPath then
-                    -1L
-                else
-                    one.MedianAgeMs)
+            match large |> Array.filter (_.HolderPath >> overflow.LastToGrow.ContainsKey) with
+            | [||] -> large |> Array.minBy _.MedianAgeMs
+            | known -> known |> Array.maxBy _.Weight
         | _, idle -> idle |> Array.maxBy _.IdleWeight
 
     /// Finds the part of a holding that most likely leaks. Of the parts above their share, that is one whose places are
@@ -206,11 +213,7 @@ module Displacement =
             let own = Array.tryHead mine
             let weight = own |> Option.fold (fun _ one -> one.Weight) 0L
             let idleWeight = own |> Option.fold (fun _ one -> one.IdleWeight) 0L
-
-            let claimOf holder =
-                defaultArg (overflow.Claims.TryFind holder) 0L
-
-            let isReturning = weight < claimOf path
+            let isReturning = weight < claimOf overflow path
             let ahead = max share (weight + growth)
 
             let ofIdlest () =
@@ -220,7 +223,7 @@ module Displacement =
                 // A healthy team can pause, so even its idle places go only to a smaller or a returning holder.
                 let kept =
                     if isReturning && not (overflow.Causes.Contains path) then
-                        min ahead (max share (claimOf victim.HolderPath))
+                        min ahead (max share (claimOf overflow victim.HolderPath))
                     else
                         ahead
 
@@ -242,7 +245,9 @@ module Displacement =
                     None
                 else
                     others
-                    |> Array.tryFind (fun one -> overflow.Causes.Contains one.HolderPath)
+                    |> Array.filter (_.HolderPath >> overflow.Causes.Contains)
+                    |> Array.sortByDescending _.Weight
+                    |> Array.tryHead
                     |> Option.bind takeAny
 
             let ofOwn () =

@@ -102,6 +102,32 @@ let tests =
                     let lost = losersAfter overflow (place $"{user}mail" 0L 0L) sharedNames (leak 64)
                     Expect.equal lost [ $"{user}ads", 32 ] $"after a job with {ofJob} places")
 
+        testCase "a busy leak gives half even if a lasting client was the first to exceed the limit" (fun () ->
+            let places = steady "shop" 10 0L @ busy "ads" 53 @ busy "mail" 1
+
+            let overflow =
+                firstBy "mail" (steady "shop" 10 0L @ busy "ads" 54)
+                |> Displacement.displaced [| "ads" |]
+                |> exceed 1000L "ads" places
+
+            Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 21 ] "lost")
+
+        testCase "a burst that has ended does not take the blame for a later leak" (fun () ->
+            for ofShop, lost in [ 20, [ "ads", 22 ]; 30, [ "ads", 12; "shop", 9 ] ] do
+                let places = steady "shop" ofShop 0L @ busy "ads" (64 - ofShop)
+                let overflow = firstBy "shop" (steady "shop" 64 0L) |> exceed 1000L "ads" places
+                Expect.equal (suspectAfter overflow places) "ads" "the cause"
+                Expect.equal (losersAfter overflow (place "mail" 0L 0L) 0 places) lost $"beside {ofShop} places")
+
+        testCase "a larger team that has restarted does not become the cause" (fun () ->
+            let places = List.replicate 40 (place "shop" 10L 0L) @ busy "ads" 24
+
+            let overflow =
+                firstBy "ads" (steady "shop" 45 0L @ busy "ads" 19)
+                |> exceed 1000L "shop" places
+
+            Expect.equal (losersAfter overflow (place "mail" 0L 0L) 0 places) [ "ads", 8 ] "lost")
+
         testCase "a team that reconnects after a displacement does not become the cause" (fun () ->
             let places = steady "shop" 56 0L @ busy "ads" 8
 
