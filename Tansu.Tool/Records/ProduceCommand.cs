@@ -40,6 +40,9 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
 
     private bool MayFollowTopic => FollowsTopicHash && task.Partitioner is null or Kcat;
 
+    // A value is sent before later lines are read, and must lie where their tombstones go.
+    private bool MayDelete(ParsedRecord record) => task.IsJson || task.NullValue is not null || record.Value is null;
+
     private KeyHash Hash => task.Partitioner switch
     {
         null => KeyHash.Java,
@@ -302,7 +305,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         {
             { Partition: >= 0 } when task.KeepsPartitions => record.Partition,
             _ when task.Partition >= 0 => task.Partition,
-            { Key: { } key } => Noted(await _placeKey!(key, record.Value is null, CancellationToken.None), record),
+            { Key: { } key } => Noted(await _placeKey!(key, MayDelete(record), CancellationToken.None), record),
             // Records of one partition stay together, and so keep their order.
             { Partition: >= 0 } => record.Partition % partitionCount,
             _ => _inTurn % partitionCount,

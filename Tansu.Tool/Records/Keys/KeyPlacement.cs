@@ -8,8 +8,8 @@ namespace Tansu.Tool.Records;
 /// <param name="IsDoubtful">Whether the topic's records suggest that a tombstone would leave a value behind.</param>
 internal readonly record struct KeyPlace(int Partition, string? Note = null, bool IsDoubtful = false);
 
-/// <summary>Chooses the partition of a key.</summary>
-internal delegate ValueTask<KeyPlace> KeyPlacer(ReadOnlyMemory<byte> key, bool isTombstone, CancellationToken token);
+/// <summary>Chooses the partition of a key, for which <c>mayDelete</c> says that a tombstone may be sent.</summary>
+internal delegate ValueTask<KeyPlace> KeyPlacer(ReadOnlyMemory<byte> key, bool mayDelete, CancellationToken token);
 
 /// <summary>
 /// Places keys beside their earlier records. Clients differ in their hashes, and a record in another partition neither
@@ -66,7 +66,7 @@ internal sealed class KeyPlacement
         (key, _, _) => new(new KeyPlace(hash.PartitionOf(key.Span, partitionCount)));
 
     /// <summary>Chooses a partition, as a <see cref="KeyPlacer"/>.</summary>
-    public async ValueTask<KeyPlace> PlaceAsync(ReadOnlyMemory<byte> key, bool isTombstone, CancellationToken token)
+    public async ValueTask<KeyPlace> PlaceAsync(ReadOnlyMemory<byte> key, bool mayDelete, CancellationToken token)
     {
         if (!_hasSampled && _partitionCount > 1)
         {
@@ -78,13 +78,14 @@ internal sealed class KeyPlacement
         var needsSearch = _index.Contradicts(Usual) || (_index.Votes < MinVotes && _index.HomesOf(key.Span) is []);
 
         // A tombstone's key exists somewhere, so the search is worth its time.
-        _scan.YieldsToQuota = needsSearch && !isTombstone && IsUniform(_vote ?? HoldVote());
+        _scan.YieldsToQuota = needsSearch && !mayDelete && IsUniform(_vote ?? HoldVote());
         while (needsSearch && _hasSampled && _searches && _searchCount < 2 && _scan.CanSearch && !IsSettled(key.Span))
         {
             // A single key needs only its candidates. More keys are a list, for which a joint read saves round trips.
             await _scan.SearchAsync(++_searchCount == 1 ? SearchedFor(key.Span) : AllPartitions(), token);
 
-            // A later tombstone resumes a search that a quota has ended.
+            // A second hash, or a later tombstone in a preview, resumes a search that a quota has ended.
+            _scan.YieldsToQuota &= IsUniform(_vote ?? HoldVote());
             _searchCount = _scan.HasYielded ? 1 : _searchCount;
         }
 

@@ -173,7 +173,8 @@ let private underQuota (user: User, _) =
         named "new" 20
         |> List.find (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
 
-    Expect.stringContains (write user "t" "v" [ key ]) "a limited search" "the search ends early"
+    let notes = user.Cat("produce t -K=", [ $"{key}=v" ]).Error
+    Expect.stringContains notes "a limited search" "the search ends early"
     user.Run "quota delete --user default consumer_byte_rate"
     Expect.contains (live user "t") (key, hashed KeyHash.Librdkafka key) "the key follows the sample"
 
@@ -197,7 +198,8 @@ let private hiddenUnderQuota (user: User, _) =
     user.Run "quota set --user default consumer_byte_rate=700000"
 
     let lines =
-        [ for key in named "new" 20 -> $"{key}=v" ] @ [ for key in hidden -> $"{key}=" ]
+        [ for key in named "new" 20 @ hidden -> $"{key}=v" ]
+        @ [ for key in hidden -> $"{key}=" ]
 
     user.Cat("produce t -K= --null-value ", lines) |> ignore
     user.Run "quota delete --user default consumer_byte_rate"
