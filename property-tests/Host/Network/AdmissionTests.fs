@@ -163,6 +163,7 @@ let private admission =
                 let! _ = full.Connect(100, numbered 4)
                 let watch = Diagnostics.Stopwatch.StartNew()
                 let late = [ for _ in 0 .. ConnectionAdmission.ExtraPlaces / 2 -> full.Open() ]
+                do! eventually "all are accepted" (fun () -> full.Server.Listener.ConnectionCount = 4 + late.Length)
                 let! loggedIn = full.CountServed(late, 100)
                 Expect.equal loggedIn late.Length "finished logins"
                 let! isServed = full.IsServed(late.Head, 100, "late")
