@@ -22,7 +22,6 @@ internal sealed partial class TimedS3 : IDisposable
 
     /// <summary>The standard deviation of the logarithm of a request's time.</summary>
     private const double Spread = 0.3;
-    private const double BytesPerMs = 80_000;
 
     /// <summary>The share of the requests in the tail, and the most that such a request takes longer.</summary>
     private const double TailShare = 0.01;
@@ -58,6 +57,12 @@ internal sealed partial class TimedS3 : IDisposable
     public string[] DataStoreVariables => ["DATA_STORE=s3://test/fleet", .. Variables.Skip(1)];
 
     public int Port => ((IPEndPoint)_listener.LocalEndpoint).Port;
+
+    /// <summary>The bandwidth of each connection.</summary>
+    public double BytesPerMs { get; init; } = 80_000;
+
+    /// <summary>The round trip that the distance adds to each request.</summary>
+    public double DistanceMs { get; init; }
 
     /// <summary>Whether a few requests take much longer than the others, as in a cloud.</summary>
     public bool HasTail { get; set; } = true;
@@ -160,6 +165,7 @@ internal sealed partial class TimedS3 : IDisposable
                 var normal = Math.Sqrt(-2 * Math.Log(1 - Random.Shared.NextDouble())) * Math.Cos(Math.Tau * Random.Shared.NextDouble());
                 var halfMs = (request.Method is "GET" or "HEAD" ? PutMs / 4 : PutMs / 2) * Math.Exp(Spread * normal);
                 halfMs += HasTail && Random.Shared.NextDouble() < TailShare ? Random.Shared.NextDouble() * TailMs / 2 : 0;
+                halfMs += DistanceMs / 2;
 
                 // A request takes effect in the middle of its time.
                 await Task.Delay(TimeSpan.FromMilliseconds(halfMs + (request.Length / BytesPerMs)));

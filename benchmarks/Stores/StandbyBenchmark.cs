@@ -17,7 +17,7 @@ internal static class StandbyBenchmark
     private const string Lag = "tansu_standby_lag_seconds";
 
     /// <summary>
-    /// Takes the seconds of a load, and any of the parts <c>directory</c>, <c>s3</c> and <c>switch</c>.
+    /// Takes the seconds of a load, and any of the parts <c>directory</c>, <c>s3</c>, <c>switch</c> and <c>distant</c>.
     /// </summary>
     public static async Task<int> RunAsync(string[] arguments)
     {
@@ -30,6 +30,13 @@ internal static class StandbyBenchmark
             if (part == "switch")
             {
                 await MoveAsync();
+                continue;
+            }
+
+            if (part == "distant")
+            {
+                await Task.WhenAll(SustainAsync("1GiB", 16, duration), SustainAsync("256MiB", 12, duration));
+                await SustainAsync("256MiB", 16, duration);
                 continue;
             }
 
@@ -98,6 +105,36 @@ internal static class StandbyBenchmark
             {
                 folder.Delete(recursive: true);
             }
+        }
+    }
+
+    /// <summary>Prints the highest lag of a standby in another region, for each quarter of a steady load.</summary>
+    private static async Task SustainAsync(string memory, int megabytesPerSecond, TimeSpan duration)
+    {
+        const int BatchBytes = 100_000;
+        using var standby = new TimedS3(System.Net.IPAddress.Loopback)
+        {
+            HasTail = false,
+            DistanceMs = 70,
+            BytesPerMs = 25_000,
+            Folder = Directory.CreateTempSubdirectory("tansu-standby-"),
+        };
+        string[] settings = [$"MEMORY_LIMIT={memory}", "COMPACTION_INTERVAL=15000", .. VariablesOf(standby)];
+        using var fleet = await Fleet.StartAsync(new(1) { KeepsFiles = true, Settings = settings });
+        await UntilCurrentAsync(fleet);
+        var frames = RecordFrames.NamedFrames(RecordFrames.TopicName, Fleet.Partitions, BatchBytes, 500);
+        var perSecond = megabytesPerSecond * 1e6 / BatchBytes;
+        var loading = TimedProducers.RunAsync(fleet.Brokers[0].Address.Port, frames, perSecond, duration);
+        var lags = new List<double>();
+        while (await Task.WhenAny(loading, Task.Delay(500)) != loading)
+        {
+            lags.Add(await fleet.SumAsync(Lag));
+        }
+
+        await loading;
+        foreach (var (index, quarter) in lags.Chunk((lags.Count + 3) / 4).Index())
+        {
+            Row($"{memory}, {megabytesPerSecond} MB/s: highest lag in quarter {index + 1}", quarter.Max(), 0, "s");
         }
     }
 
