@@ -10,14 +10,11 @@ internal static class ReadmeBenchmark
     /// <summary>The README's rows, each with its name in <see cref="KafkaBenchmark"/>.</summary>
     private static readonly (string Title, string Row)[] SpeedRows =
     [
-        ("Produce 10 kB records, MB/s", "write 10,000 bytes, 6 partitions, MB/s"),
-        ("Consume 10 kB records, MB/s", "read 10,000 bytes, 6 partitions, MB/s"),
         ("Produce 1 kB records to 1,000 partitions, MB/s", "write 1,000 bytes, 1,000 partitions, MB/s"),
         ("Synchronous sends from 50 clients, records/s", "one record at a time, 50 clients, records/s"),
-        ("Synchronous sends from one client, records/s", "one record at a time, 1 client, records/s"),
-        ("End-to-end latency, p99, ms", "producer to consumer, p99, ms"),
+        ("Consume 10 kB records, MB/s", "read 10,000 bytes, 6 partitions, MB/s"),
         ("Startup, s", "start until a new topic serves, s"),
-        ("Peak memory, MB", "peak memory, MB"),
+        ("Memory after startup, MB", "memory after startup, MB"),
     ];
 
     /// <summary>Takes the seconds of a load beside Kafka, the number of rounds, and the parts to run.</summary>
@@ -88,7 +85,7 @@ internal static class ReadmeBenchmark
             ("PostgreSQL and S3", [postgres.Url("first"), "--data-store", "s3://test/data"]),
         ];
         KafkaBenchmark.Sync();
-        Place("Performance and cost");
+        Place("Latency by store", "benchmarks/README.md");
         Console.WriteLine("| Store | Produce p50, ms | Produce p99, ms |\n|---|---|---|");
         foreach (var (name, flags) in stores)
         {
