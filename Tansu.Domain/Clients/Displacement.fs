@@ -38,10 +38,13 @@ type Holding<'Item> = {
 type Overflow = {
     /// The weights that they had, and may return to.
     Claims: Map<string, int64>
-    /// The holders that were the last to grow among their peers, each with the weight from which it can be a cause.
-    LastToGrow: Map<string, int64>
+    /// The holders that were the last to grow among their peers.
+    LastToGrow: Set<string>
     /// The subset that has exceeded the limit as the largest among its peers.
     Causes: Set<string>
+    /// For a holder without a large peer, the younger one that exceeded the limit first, and may be the leak. The
+    /// holder is no cause for that rival, unless it exceeds the limit at the weight that it had then.
+    Rivals: Map<string, string * int64>
     /// The last time at which a newcomer exceeded the limit.
     ExceededAtMs: int64
 }
@@ -99,7 +102,13 @@ module Displacement =
         defaultArg (overflow.Claims.TryFind path) 0L
 
     /// The state before a limit is reached.
-    let noOverflow () = { Claims = Map.empty; LastToGrow = Map.empty; Causes = Set.empty; ExceededAtMs = 0L }
+    let noOverflow () = {
+        Claims = Map.empty
+        LastToGrow = Set.empty
+        Causes = Set.empty
+        Rivals = Map.empty
+        ExceededAtMs = 0L
+    }
 
     /// Forgets an overflow once no newcomer has exceeded the limit for ten minutes.
     let recent (nowMs: int64) (overflow: Overflow) =
@@ -108,57 +117,63 @@ module Displacement =
         else
             noOverflow ()
 
+    /// Notes the growth of the large parts of a holding.
+    let private noteGrowth (large: Holding<'Item>[]) (overflow: Overflow) =
+        let last = Array.minBy _.MedianAgeMs large
+
+        // The known holder may have had only a burst, which must not hide a later leak.
+        let hasOvertaken =
+            last.Weight > claimOf overflow last.HolderPath
+            && Array.sumBy (fun one -> if one.Weight >= last.Weight then 1 else 0) large = 1
+
+        if
+            hasOvertaken
+            || not (large |> Array.exists (_.HolderPath >> overflow.LastToGrow.Contains))
+        then
+            { overflow with LastToGrow = overflow.LastToGrow.Add last.HolderPath }
+        else
+            overflow
+
+    /// Notes that the part of a holding with this path exceeds the limit. `known` is the earlier `LastToGrow`.
+    let private noteExcess (known: Set<string>) (holding: Holding<'Item>) large (overflow: Overflow) path =
+        let largest: Holding<'Item> = Array.maxBy _.Weight large
+
+        let isYounger =
+            holding.Parts.Value
+            |> Array.forall (fun one -> one.HolderPath <> path || one.MedianAgeMs < largest.MedianAgeMs)
+
+        if largest.HolderPath = path && overflow.LastToGrow.Contains path then
+            let stillRival holder (_, weight) =
+                holder <> path || largest.Weight < weight
+
+            { overflow with Causes = overflow.Causes.Add path; Rivals = Map.filter stillRival overflow.Rivals }
+        elif large.Length = 1 && isYounger && not (known.Contains largest.HolderPath) then
+            { overflow with Rivals = overflow.Rivals.Add(largest.HolderPath, (path, largest.Weight)) }
+        else
+            overflow
+
     /// Notes that a newcomer with these names exceeds the limit.
     let exceed (nowMs: int64) (all: Holding<'Item>) (names: string[]) (overflow: Overflow) =
-        let isFirst = overflow.LastToGrow.IsEmpty
-        let exceeding = Array.scan pathOf "" names
+        let pathByParent = Array.scan pathOf "" names |> Array.pairwise |> Map.ofArray
+
+        let claim claims one =
+            Map.add one.HolderPath one.Weight claims
 
         let rec note (state: Overflow) (holding: Holding<'Item>) =
             match largeAmong all holding.Parts.Value with
             | [||] -> state
             | large ->
-                let last, largest = Array.minBy _.MedianAgeMs large, Array.maxBy _.Weight large
+                let next =
+                    pathByParent.TryFind holding.HolderPath
+                    |> Option.fold (noteExcess overflow.LastToGrow holding large) (noteGrowth large state)
 
-                let isKnown =
-                    holding.Parts.Value
-                    |> Array.exists (_.HolderPath >> state.LastToGrow.ContainsKey)
+                let claims =
+                    if overflow.LastToGrow.IsEmpty then
+                        Array.fold claim next.Claims large
+                    else
+                        next.Claims
 
-                // The known holder may have had only a burst, which must not hide a later leak.
-                let hasOvertaken =
-                    last.Weight > claimOf state last.HolderPath
-                    && Array.sumBy (fun one -> if one.Weight >= last.Weight then 1 else 0) large = 1
-
-                // Without a large peer, age proves no growth, and a holder may only reconnect after a displacement.
-                let lastToGrow =
-                    match large with
-                    | [| _ |] when not isKnown -> state.LastToGrow.Add(last.HolderPath, last.Weight)
-                    | [| _ |] -> state.LastToGrow
-                    | _ when hasOvertaken || not isKnown -> state.LastToGrow.Add(last.HolderPath, 0L)
-                    | _ -> state.LastToGrow
-
-                let isCause =
-                    Array.contains largest.HolderPath exceeding
-                    && lastToGrow.TryFind largest.HolderPath |> Option.exists ((>=) largest.Weight)
-
-                let claim claims one =
-                    Map.add one.HolderPath one.Weight claims
-
-                let next = {
-                    Claims =
-                        if isFirst then
-                            Array.fold claim state.Claims large
-                        else
-                            state.Claims
-                    LastToGrow = lastToGrow
-                    Causes =
-                        if isCause then
-                            state.Causes.Add largest.HolderPath
-                        else
-                            state.Causes
-                    ExceededAtMs = nowMs
-                }
-
-                Array.fold note next large
+                Array.fold note { next with Claims = claims } large
 
         note { overflow with ExceededAtMs = nowMs } all
 
@@ -174,7 +189,7 @@ module Displacement =
         match large, Array.filter isMostlyIdle large with
         | [||], _ -> parts |> Array.maxBy _.Weight
         | _, [||] ->
-            match large |> Array.filter (_.HolderPath >> overflow.LastToGrow.ContainsKey) with
+            match large |> Array.filter (_.HolderPath >> overflow.LastToGrow.Contains) with
             | [||] -> large |> Array.minBy _.MedianAgeMs
             | known -> known |> Array.maxBy _.Weight
         | _, idle -> idle |> Array.maxBy _.IdleWeight
@@ -246,6 +261,7 @@ module Displacement =
                 else
                     others
                     |> Array.filter (_.HolderPath >> overflow.Causes.Contains)
+                    |> Array.filter (_.HolderPath >> overflow.Rivals.TryFind >> Option.forall (fst >> (<>) path))
                     |> Array.sortByDescending _.Weight
                     |> Array.tryHead
                     |> Option.bind takeAny

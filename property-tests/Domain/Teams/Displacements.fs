@@ -112,8 +112,21 @@ let tests =
 
             Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 21 ] "lost")
 
+        testCase "a leak without a large peer gives half even if another holder exceeds the limit first" (fun () ->
+            for first, victim in [ "shop", "shop"; "audit", "shop"; "audit", "mail" ] do
+                let places = steady "shop" 4 0L @ [ place first 10L 0L ] @ busy "ads" 59
+
+                let overflow =
+                    firstBy first (steady "shop" 4 0L @ busy "ads" 60)
+                    |> Displacement.displaced [| "ads" |]
+                    |> exceed 1000L "ads" places
+
+                let held = places |> List.filter (fun one -> one.Item = victim) |> List.length
+                let lost = losersAfter overflow (place victim 0L 0L) 0 places
+                Expect.equal lost [ "ads", (59 - held) / 2 ] $"to {victim} after {first}")
+
         testCase "a burst that has ended does not take the blame for a later leak" (fun () ->
-            for ofShop, lost in [ 20, [ "ads", 22 ]; 30, [ "ads", 12; "shop", 9 ] ] do
+            for ofShop, lost in [ 2, [ "ads", 31 ]; 20, [ "ads", 22 ]; 30, [ "ads", 12; "shop", 9 ] ] do
                 let places = steady "shop" ofShop 0L @ busy "ads" (64 - ofShop)
                 let overflow = firstBy "shop" (steady "shop" 64 0L) |> exceed 1000L "ads" places
                 Expect.equal (suspectAfter overflow places) "ads" "the cause"
