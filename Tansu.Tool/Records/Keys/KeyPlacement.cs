@@ -59,7 +59,7 @@ internal sealed class KeyPlacement
     }
 
     /// <summary>The hash for a topic whose records do not contradict it.</summary>
-    public KeyHash Usual { get; init; } = KeyHash.Java;
+    public KeyHash Usual { get; set; } = KeyHash.Java;
 
     /// <summary>Places keys by one hash, without reading the topic.</summary>
     public static KeyPlacer By(KeyHash hash, int partitionCount) =>
@@ -72,6 +72,9 @@ internal sealed class KeyPlacement
         {
             _hasSampled = true;
             await _scan.SampleAsync(_searches, token);
+
+            // If the sample decides, the caller's hash is irrelevant. Stray keys are then murmur2's, as in any command.
+            Usual = WinnerOver(Usual) != Usual || WinnerOver(KeyHash.Java) != KeyHash.Java ? KeyHash.Java : Usual;
         }
 
         // A sample of tombstones, or of very few keys, confirms nothing.
@@ -82,11 +85,11 @@ internal sealed class KeyPlacement
         while (needsSearch && _hasSampled && _searches && _searchCount < 2 && _scan.CanSearch && !IsSettled(key.Span))
         {
             // A single key needs only its candidates. More keys are a list, for which a joint read saves round trips.
-            await _scan.SearchAsync(++_searchCount == 1 ? SearchedFor(key.Span) : AllPartitions(), token);
+            await _scan.SearchAsync(_searchCount == 0 ? SearchedFor(key.Span) : AllPartitions(), token);
 
             // A second hash, or a later tombstone in a preview, resumes a search that a quota has ended.
+            _searchCount += _scan.HasYielded ? 0 : 1;
             _scan.YieldsToQuota &= IsUniform(_vote ?? HoldVote());
-            _searchCount = _scan.HasYielded ? 1 : _searchCount;
         }
 
         return Place(key.Span);
@@ -189,12 +192,17 @@ internal sealed class KeyPlacement
         (_scan.HasFailed ? "the topic's records cannot be read, so keys" : "keys that a limited search does not find")
         + $" are partitioned by {hash.Name}, and may miss their earlier records{Remedy}";
 
-    private Vote HoldVote()
+    private KeyHash WinnerOver(KeyHash usual)
     {
         var best = KeyHash.All.MaxBy(_index.VotesFor)!;
         var hasWon = 4 * _index.VotesFor(best) >= 3 * _index.Votes
-            && _index.VotesFor(best) >= _index.VotesFor(Usual) + MinVotes;
-        var hash = hasWon ? best : Usual;
+            && _index.VotesFor(best) >= _index.VotesFor(usual) + MinVotes;
+        return hasWon ? best : usual;
+    }
+
+    private Vote HoldVote()
+    {
+        var hash = WinnerOver(Usual);
         var fits = _index.VotesFor(hash);
         var isClear = 4 * fits >= 3 * _index.Votes;
         var note = hash != Usual ? $"keys are partitioned by {hash.Name}, like the topic's records"

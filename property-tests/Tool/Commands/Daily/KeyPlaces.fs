@@ -106,7 +106,7 @@ let private limited (user: User, bootstrap: string) =
     let client = new KafkaClient(ClientOptions(BootstrapServers = [| address |]))
 
     /// Returns the places of all keys, and the number of fetches.
-    let place topic (searchBytes: int64) (wanted: string list) =
+    let placeBy usual topic (searchBytes: int64) (wanted: string list) =
         let fetches = ref 0
 
         let counted (fetch: Func<Tasks.Task>) =
@@ -117,13 +117,15 @@ let private limited (user: User, bootstrap: string) =
             KeyScanLimits(searchBytes, patience, 1 <<< 20, RunFetch = Func<_, _> counted)
 
         let bytes = [ for key in wanted -> ReadOnlyMemory(Encoding.UTF8.GetBytes key) ]
-        let placement = KeyPlacement(client, topic, 6, true, limits, bytes)
+        let placement = KeyPlacement(client, topic, 6, true, limits, bytes, Usual = usual)
 
         let places = [
             for key in bytes -> placement.PlaceAsync(key, false, CancellationToken.None).AsTask().Result
         ]
 
         places, fetches.Value
+
+    let place = placeBy KeyHash.Java
 
     try
         let homes = Map.ofList (live user "mixed")
@@ -143,6 +145,7 @@ let private limited (user: User, bootstrap: string) =
         let places, fetches = place "java" (64L <<< 20) keys
         Expect.all places (fun one -> isNull one.Note && not one.IsDoubtful) "murmur2 needs no note"
         Expect.equal fetches (sampling "java" keys) "and no search"
+        Expect.equal (placeBy KeyHash.Librdkafka "java" (64L <<< 20) keys) (places, fetches) "nor does it for -P"
 
         let agreed =
             keys
@@ -205,6 +208,28 @@ let private hiddenUnderQuota (user: User, _) =
     user.Run "quota delete --user default consumer_byte_rate"
     Expect.isEmpty (live user "t" |> List.filter (fun (key, _) -> List.contains key hidden)) "live keys"
 
+/// The search's time suffices for the one partition in which the key can hide, but not for all six.
+let private resentUnderQuota (user: User, _) =
+    let value = String('v', 1000)
+
+    let key =
+        named "java" 20
+        |> List.find (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
+
+    create user "t"
+    write user "t --partitioner crc32" value (named "first" 42_000) |> ignore
+    write user "t --partitioner murmur2" value [ key ] |> ignore
+    write user "t --partitioner crc32" value (named "last" 18_000) |> ignore
+    user.Run "topic create parked"
+
+    user.Cat("produce parked -K= --null-value ", [ $"{key}=v"; $"{key}=" ])
+    |> ignore
+
+    user.Run "quota set --user default consumer_byte_rate=700000"
+    Expect.equal (user.Resend "parked --to t --execute").ExitCode 0 "resent"
+    user.Run "quota delete --user default consumer_byte_rate"
+    Expect.isFalse (live user "t" |> List.exists (fst >> (=) key)) "the key is live"
+
 let private asKcat (user: User, bootstrap: string) =
     use scratch = new Scratch()
     let settings = IO.Path.Combine(scratch.Path, "kcat.conf")
@@ -251,6 +276,7 @@ let tests =
                 Tier.all, "a quota ends the search for a key", underQuota
                 Tier.all, "a quota does not end the search in a topic that has got more partitions", grownUnderQuota
                 Tier.all, "a quota does not end the search for a tombstone's key", hiddenUnderQuota
+                Tier.all, "a resent tombstone resumes the search that a quota has ended", resentUnderQuota
                 Tier.all, "tombstones find keys in other and in several partitions", severalPlaces
                 Tier.all, "a search is bounded, and reports the keys that it may have missed", limited
             ] do
