@@ -117,6 +117,8 @@ module Displacement =
         else
             noOverflow ()
 
+    let private oldestAgeOf (one: Holding<'Item>) = (Array.maxBy _.AgeMs one.Places).AgeMs
+
     /// Notes the growth of the large parts of a holding.
     let private noteGrowth (large: Holding<'Item>[]) (overflow: Overflow) =
         let last = Array.minBy _.MedianAgeMs large
@@ -126,13 +128,16 @@ module Displacement =
             last.Weight > claimOf overflow last.HolderPath
             && Array.sumBy (fun one -> if one.Weight >= last.Weight then 1 else 0) large = 1
 
-        if
-            hasOvertaken
-            || not (large |> Array.exists (_.HolderPath >> overflow.LastToGrow.Contains))
-        then
-            { overflow with LastToGrow = overflow.LastToGrow.Add last.HolderPath }
-        else
-            overflow
+        // An old team that has just doubled may be healthy, so the last holder to arrive is noted too.
+        let noted =
+            if not (large |> Array.exists (_.HolderPath >> overflow.LastToGrow.Contains)) then
+                [ last; Array.minBy oldestAgeOf large ]
+            elif hasOvertaken then
+                [ last ]
+            else
+                []
+
+        { overflow with LastToGrow = overflow.LastToGrow + set (List.map _.HolderPath noted) }
 
     /// Notes that the part of a holding with this path exceeds the limit. `known` is the earlier `LastToGrow`.
     let private noteExcess (known: Set<string>) (holding: Holding<'Item>) large (overflow: Overflow) path =
@@ -140,7 +145,8 @@ module Displacement =
 
         let isYounger =
             holding.Parts.Value
-            |> Array.forall (fun one -> one.HolderPath <> path || one.MedianAgeMs < largest.MedianAgeMs)
+            |> Array.filter (fun one -> one.HolderPath = path)
+            |> Array.forall (fun one -> one.MedianAgeMs < largest.MedianAgeMs && oldestAgeOf one < oldestAgeOf largest)
 
         if largest.HolderPath = path && overflow.LastToGrow.Contains path then
             let stillRival holder (_, weight) =

@@ -125,6 +125,14 @@ let tests =
                 let lost = losersAfter overflow (place victim 0L 0L) 0 places
                 Expect.equal lost [ "ads", (59 - held) / 2 ] $"to {victim} after {first}")
 
+        testCase "an old team that multiplies its clients gets half of the places of a later leak" (fun () ->
+            for ofShop in [ 8; 10; 16 ] do
+                let shop = steady "shop" 2 0L @ List.replicate (ofShop - 2) (place "shop" 10L 0L)
+                let places = shop @ busy "ads" (64 - ofShop)
+                let overflow = firstBy "shop" places |> exceed 1000L "ads" places
+                Expect.equal (suspectAfter overflow places) "ads" "the cause"
+                Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 32 - ofShop ] "lost")
+
         testCase "a burst that has ended does not take the blame for a later leak" (fun () ->
             for ofShop, lost in [ 2, [ "ads", 31 ]; 20, [ "ads", 22 ]; 30, [ "ads", 12; "shop", 9 ] ] do
                 let places = steady "shop" ofShop 0L @ busy "ads" (64 - ofShop)
