@@ -44,6 +44,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
     private readonly SortedDictionary<string, ResendTarget> _targets = new(StringComparer.Ordinal);
     private readonly List<(int Partition, long Offset, string Reason)> _rejected = [];
     private int _listed;
+    private bool _hasTombstones;
 
     /// <summary>Whether rejected records are skipped, and so are no failure.</summary>
     public bool SkipsRejected { get; init; }
@@ -64,6 +65,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
     public async Task PlanAsync(IReadOnlyList<RecordCopy> records, CancellationToken cancellationToken)
     {
         KeepRejections(records);
+        _hasTombstones |= records.Any(static record => record.Value is null);
         foreach (var record in records.Where(static record => !record.IsRejected))
         {
             var topic = record.Topic;
@@ -155,15 +157,14 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
         });
     }
 
-    private static async ValueTask<int> PartitionOfAsync(
-        RecordCopy record, ResendTarget target, CancellationToken token)
+    private async ValueTask<int> PartitionOfAsync(RecordCopy record, ResendTarget target, CancellationToken token)
     {
         if (record.PartitionAmong(target.PartitionCount) is { } partition)
         {
             return partition;
         }
 
-        var place = await target.Place(record.Key.GetValueOrDefault(), record.Value is null, token);
+        var place = await target.Place(record.Key.GetValueOrDefault(), _hasTombstones, token);
         if (place.Note is not null)
         {
             target.Notes.Add(place.Note);

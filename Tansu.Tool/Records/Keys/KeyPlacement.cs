@@ -33,6 +33,7 @@ internal sealed class KeyPlacement
     private readonly KeyScan _scan;
     private bool _hasSampled;
     private int _searchCount;
+    private int[]? _firstSearch;
 
     /// <summary>The result of the vote, which is held once so that a new key's records stay together.</summary>
     private Vote? _vote;
@@ -85,7 +86,8 @@ internal sealed class KeyPlacement
         while (needsSearch && _hasSampled && _searches && _searchCount < 2 && _scan.CanSearch && !IsSettled(key.Span))
         {
             // A single key needs only its candidates. More keys are a list, for which a joint read saves round trips.
-            await _scan.SearchAsync(_searchCount == 0 ? SearchedFor(key.Span) : AllPartitions(), token);
+            _firstSearch ??= SearchedFor(key.Span);
+            await _scan.SearchAsync(_searchCount == 0 ? _firstSearch : AllPartitions(), token);
 
             // A second hash, or a later tombstone in a preview, resumes a search that a quota has ended.
             _searchCount += _scan.HasYielded ? 0 : 1;

@@ -212,19 +212,20 @@ let private hiddenUnderQuota (user: User, _) =
 let private resentUnderQuota (user: User, _) =
     let value = String('v', 1000)
 
-    let key =
+    let strays =
         named "java" 20
-        |> List.find (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
+        |> List.filter (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
+        |> List.distinctBy (hashed KeyHash.Java)
+
+    let key, other = strays[0], strays[1]
 
     create user "t"
     write user "t --partitioner crc32" value (named "first" 42_000) |> ignore
     write user "t --partitioner murmur2" value [ key ] |> ignore
     write user "t --partitioner crc32" value (named "last" 18_000) |> ignore
-    user.Run "topic create parked"
-
-    user.Cat("produce parked -K= --null-value ", [ $"{key}=v"; $"{key}=" ])
-    |> ignore
-
+    user.Run "topic create parked -p 2"
+    write user "parked -p 0" "v" [ key ] |> ignore
+    write user "parked -p 1" "" [ other; key ] |> ignore
     user.Run "quota set --user default consumer_byte_rate=700000"
     Expect.equal (user.Resend "parked --to t --execute").ExitCode 0 "resent"
     user.Run "quota delete --user default consumer_byte_rate"
