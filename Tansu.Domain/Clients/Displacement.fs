@@ -117,8 +117,6 @@ module Displacement =
         else
             noOverflow ()
 
-    let private oldestAgeOf (one: Holding<'Item>) = (Array.maxBy _.AgeMs one.Places).AgeMs
-
     /// Notes the growth of the large parts of a holding.
     let private noteGrowth (large: Holding<'Item>[]) (overflow: Overflow) =
         let last = Array.minBy _.MedianAgeMs large
@@ -128,31 +126,41 @@ module Displacement =
             last.Weight > claimOf overflow last.HolderPath
             && Array.sumBy (fun one -> if one.Weight >= last.Weight then 1 else 0) large = 1
 
-        // An old team that has just doubled may be healthy, so the last holder to arrive is noted too.
-        let noted =
-            if not (large |> Array.exists (_.HolderPath >> overflow.LastToGrow.Contains)) then
-                [ last; Array.minBy oldestAgeOf large ]
-            elif hasOvertaken then
-                [ last ]
-            else
-                []
-
-        { overflow with LastToGrow = overflow.LastToGrow + set (List.map _.HolderPath noted) }
+        if
+            hasOvertaken
+            || not (large |> Array.exists (_.HolderPath >> overflow.LastToGrow.Contains))
+        then
+            { overflow with LastToGrow = overflow.LastToGrow.Add last.HolderPath }
+        else
+            overflow
 
     /// Notes that the part of a holding with this path exceeds the limit. `known` is the earlier `LastToGrow`.
     let private noteExcess (known: Set<string>) (holding: Holding<'Item>) large (overflow: Overflow) path =
         let largest: Holding<'Item> = Array.maxBy _.Weight large
 
+        let cameLater (one: Holding<'Item>) =
+            one.Places |> Array.forall (fun place -> place.AgeMs < largest.MedianAgeMs)
+
         let isYounger =
             holding.Parts.Value
-            |> Array.filter (fun one -> one.HolderPath = path)
-            |> Array.forall (fun one -> one.MedianAgeMs < largest.MedianAgeMs && oldestAgeOf one < oldestAgeOf largest)
+            |> Array.forall (fun one -> one.HolderPath <> path || cameLater one)
 
-        if largest.HolderPath = path && overflow.LastToGrow.Contains path then
+        // A team that was there before, and has just doubled, may be healthy.
+        let mayLeak () =
+            largest.Weight >= claimOf overflow path
+            && large
+               |> Array.exists (fun one -> one.MedianAgeMs < largest.MedianAgeMs && not (cameLater one))
+
+        if largest.HolderPath = path && (overflow.LastToGrow.Contains path || mayLeak ()) then
             let stillRival holder (_, weight) =
                 holder <> path || largest.Weight < weight
 
-            { overflow with Causes = overflow.Causes.Add path; Rivals = Map.filter stillRival overflow.Rivals }
+            {
+                overflow with
+                    LastToGrow = overflow.LastToGrow.Add path
+                    Causes = overflow.Causes.Add path
+                    Rivals = Map.filter stillRival overflow.Rivals
+            }
         elif large.Length = 1 && isYounger && not (known.Contains largest.HolderPath) then
             { overflow with Rivals = overflow.Rivals.Add(largest.HolderPath, (path, largest.Weight)) }
         else

@@ -126,12 +126,19 @@ let tests =
                 Expect.equal lost [ "ads", (59 - held) / 2 ] $"to {victim} after {first}")
 
         testCase "an old team that multiplies its clients gets half of the places of a later leak" (fun () ->
-            for ofShop in [ 8; 10; 16 ] do
+            for ofShop, oldOfAds in List.allPairs [ 8; 10; 16 ] [ 0; 2 ] do
                 let shop = steady "shop" 2 0L @ List.replicate (ofShop - 2) (place "shop" 10L 0L)
-                let places = shop @ busy "ads" (64 - ofShop)
+                let old = List.replicate oldOfAds (place "ads" 7_200_000L 0L)
+                let places = shop @ old @ busy "ads" (64 - ofShop - oldOfAds)
                 let overflow = firstBy "shop" places |> exceed 1000L "ads" places
                 Expect.equal (suspectAfter overflow places) "ads" "the cause"
                 Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 32 - ofShop ] "lost")
+
+        testCase "a leak with a few old clients is blamed, and takes nothing from a team that came later" (fun () ->
+            let ads = List.replicate 2 (place "ads" 7_200_000L 0L) @ busy "ads" 18
+            let places = ads @ steady "shop" 44 0L
+            Expect.equal (suspectAfter (firstBy "ads" places) places) "ads" "the cause"
+            Expect.isEmpty (losersTo "ads" places) "displaced")
 
         testCase "a burst that has ended does not take the blame for a later leak" (fun () ->
             for ofShop, lost in [ 2, [ "ads", 31 ]; 20, [ "ads", 22 ]; 30, [ "ads", 12; "shop", 9 ] ] do
