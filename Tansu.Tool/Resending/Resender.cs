@@ -44,7 +44,6 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
     private readonly SortedDictionary<string, ResendTarget> _targets = new(StringComparer.Ordinal);
     private readonly List<(int Partition, long Offset, string Reason)> _rejected = [];
     private int _listed;
-    private bool _hasTombstones;
 
     /// <summary>Whether rejected records are skipped, and so are no failure.</summary>
     public bool SkipsRejected { get; init; }
@@ -65,7 +64,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
     public async Task PlanAsync(IReadOnlyList<RecordCopy> records, CancellationToken cancellationToken)
     {
         KeepRejections(records);
-        _hasTombstones |= records.Any(static record => record.Value is null);
+        var mayDelete = records.Any(static record => record.Value is null);
         foreach (var record in records.Where(static record => !record.IsRejected))
         {
             var topic = record.Topic;
@@ -78,7 +77,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
                 _targets.Add(topic, target);
             }
 
-            await PartitionOfAsync(record, target, cancellationToken);
+            await PartitionOfAsync(record, target, mayDelete, cancellationToken);
             target.Planned++;
         }
     }
@@ -157,14 +156,15 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
         });
     }
 
-    private async ValueTask<int> PartitionOfAsync(RecordCopy record, ResendTarget target, CancellationToken token)
+    private static async ValueTask<int> PartitionOfAsync(
+        RecordCopy record, ResendTarget target, bool mayDelete, CancellationToken token)
     {
         if (record.PartitionAmong(target.PartitionCount) is { } partition)
         {
             return partition;
         }
 
-        var place = await target.Place(record.Key.GetValueOrDefault(), _hasTombstones, token);
+        var place = await target.Place(record.Key.GetValueOrDefault(), mayDelete, token);
         if (place.Note is not null)
         {
             target.Notes.Add(place.Note);
@@ -184,7 +184,8 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
         {
             var target = _targets.GetValueOrDefault(record.Topic) ?? throw new KafkaClientException(
                 new KafkaError(ErrorCode.InvalidTopicException, $"topic {record.Topic} was not in the preview"));
-            record.Target = new(target.Topic, await PartitionOfAsync(record, target, CancellationToken.None));
+            var partition = await PartitionOfAsync(record, target, record.Value is null, CancellationToken.None);
+            record.Target = new(target.Topic, partition);
             var bytes = sizes.GetValueOrDefault(record.Target, RecordBatchHeader.Length) + record.MostBytes;
             if (bytes > target.BatchBytes && sizes.ContainsKey(record.Target))
             {
