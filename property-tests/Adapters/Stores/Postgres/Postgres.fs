@@ -400,21 +400,27 @@ let private appendOutcomes = [
             do!
                 server.Execute(
                     database,
-                    "CREATE TABLE used (name text, pid int); \
+                    "CREATE TABLE appends (opened timestamptz); \
                      CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN \
-                     INSERT INTO used VALUES (TG_TABLE_NAME, pg_backend_pid()); \
+                     INSERT INTO appends SELECT backend_start FROM pg_stat_activity WHERE pid = pg_backend_pid(); \
                      PERFORM pg_sleep(0.3); RETURN NEW; END $$; \
+                     CREATE FUNCTION linger() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN \
+                     WHILE (SELECT count(*) FROM appends) < 2 LOOP PERFORM pg_sleep(0.05); END LOOP; \
+                     RETURN NEW; END $$; \
                      CREATE TRIGGER slow BEFORE INSERT ON tansu_entry FOR EACH ROW EXECUTE FUNCTION note(); \
-                     CREATE TRIGGER slow BEFORE INSERT ON tansu_blob FOR EACH ROW EXECUTE FUNCTION note()"
+                     CREATE TRIGGER slow BEFORE INSERT ON tansu_blob FOR EACH ROW EXECUTE FUNCTION linger()"
                 )
 
             let! _ = tryAppend log 1L [| 1uy |] (content 1 200_000)
+            do! server.Execute(database, "CREATE TABLE probed AS SELECT clock_timestamp() AS began")
             let probe = store.Blobs.PutAsync("probe", sequence [| 1uy |], none).AsTask()
             let! _ = tryAppend log 2L [| 2uy |] (content 2 200_000)
             do! probe
-            let sessions = "SELECT count(DISTINCT pid) FROM used WHERE name = 'tansu_entry'"
-            let! count = server.Scalar<int64>(database, sessions)
-            Expect.equal count 1L "the sessions that have appended"
+
+            let! count =
+                server.Scalar<int64>(database, "SELECT count(*) FROM appends, probed WHERE opened < began")
+
+            Expect.equal count 2L "the appends on a connection that was open before the probe"
         })
     withDatabase
         "an append that waits too long is unknown, and can be settled by appending again"
