@@ -40,7 +40,9 @@ type Overflow = {
     Claims: Map<string, int64>
     /// The holders that were the last to grow among their peers.
     LastToGrow: Set<string>
-    /// The subset that has exceeded the limit as the largest among its peers.
+    /// The largest holders that grew after the arrival of a peer, which only looks younger since it has doubled.
+    Doubtful: Set<string>
+    /// The holders of both kinds that have exceeded the limit as the largest among their peers.
     Causes: Set<string>
     /// For a holder without a large peer, the younger one that exceeded the limit first, and may be the leak. The
     /// holder is no cause for that rival, unless it exceeds the limit at the weight that it had then.
@@ -105,6 +107,7 @@ module Displacement =
     let noOverflow () = {
         Claims = Map.empty
         LastToGrow = Set.empty
+        Doubtful = Set.empty
         Causes = Set.empty
         Rivals = Map.empty
         ExceededAtMs = 0L
@@ -117,9 +120,21 @@ module Displacement =
         else
             noOverflow ()
 
+    let private cameAfter (largest: Holding<'Item>) (one: Holding<'Item>) =
+        one.Places |> Array.forall (fun place -> place.AgeMs < largest.MedianAgeMs)
+
     /// Notes the growth of the large parts of a holding.
     let private noteGrowth (large: Holding<'Item>[]) (overflow: Overflow) =
-        let last = Array.minBy _.MedianAgeMs large
+        let last, largest = Array.minBy _.MedianAgeMs large, Array.maxBy _.Weight large
+
+        let hasDoubled (one: Holding<'Item>) =
+            one.MedianAgeMs < largest.MedianAgeMs && not (cameAfter largest one)
+
+        let overflow =
+            if Array.exists hasDoubled large then
+                { overflow with Doubtful = overflow.Doubtful.Add largest.HolderPath }
+            else
+                overflow
 
         // The known holder may have had only a burst, which must not hide a later leak.
         let hasOvertaken =
@@ -138,20 +153,14 @@ module Displacement =
     let private noteExcess (known: Set<string>) (holding: Holding<'Item>) large (overflow: Overflow) path =
         let largest: Holding<'Item> = Array.maxBy _.Weight large
 
-        let cameLater (one: Holding<'Item>) =
-            one.Places |> Array.forall (fun place -> place.AgeMs < largest.MedianAgeMs)
-
         let isYounger =
             holding.Parts.Value
-            |> Array.forall (fun one -> one.HolderPath <> path || cameLater one)
+            |> Array.forall (fun one -> one.HolderPath <> path || cameAfter largest one)
 
-        // A team that was there before, and has just doubled, may be healthy.
-        let mayLeak () =
-            largest.Weight >= claimOf overflow path
-            && large
-               |> Array.exists (fun one -> one.MedianAgeMs < largest.MedianAgeMs && not (cameLater one))
-
-        if largest.HolderPath = path && (overflow.LastToGrow.Contains path || mayLeak ()) then
+        if
+            largest.HolderPath = path
+            && (overflow.LastToGrow + overflow.Doubtful).Contains path
+        then
             let stillRival holder (_, weight) =
                 holder <> path || largest.Weight < weight
 

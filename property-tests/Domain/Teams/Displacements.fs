@@ -134,6 +134,16 @@ let tests =
                 Expect.equal (suspectAfter overflow places) "ads" "the cause"
                 Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 32 - ofShop ] "lost")
 
+        testCase "a later leak stays in doubt if it loses a client, and the team replaces its old ones" (fun () ->
+            let started count =
+                List.replicate count (place "shop" 10L 0L)
+
+            let places = started 11 @ busy "ads" 53
+            let first = firstBy "shop" (steady "shop" 4 0L @ started 6 @ busy "ads" 54)
+            let overflow = exceed 1000L "ads" places first
+            Expect.equal (suspectAfter overflow places) "ads" "the cause"
+            Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 21 ] "lost")
+
         testCase "a leak with a few old clients is blamed, and takes nothing from a team that came later" (fun () ->
             let ads = List.replicate 2 (place "ads" 7_200_000L 0L) @ busy "ads" 18
             let places = ads @ steady "shop" 44 0L
