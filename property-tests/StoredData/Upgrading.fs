@@ -127,22 +127,30 @@ let private expectTooOld (exitCode: int) (said: string) =
     Expect.equal exitCode 1 said
     Expect.stringContains said "a newer version of Tansu wrote" "the released broker says why it ends"
 
-/// Produces to the three partitions of a topic in turn, until `isOver` holds. Notes the acknowledged records. A request
-/// fails while the broker does not know the topic yet, and after it has ended.
-let private produceUntil (started: Started) (topic: string) (isOver: unit -> bool) (acknowledged: ResizeArray<_>) =
+/// Produces to the three partitions of a topic in turn, until `isOver` holds. Notes the acknowledged records and the
+/// failures. A request fails while the broker does not know the topic yet, and after it has ended.
+let private produceUntil
+    (started: Started)
+    (topic: string)
+    (isOver: unit -> bool)
+    (failures: Collections.Concurrent.ConcurrentQueue<string>)
+    (acknowledged: ResizeArray<_>)
+    =
     task {
-        use client = new DistantBroker(started.Real.Bootstrap)
-
         while not (isOver ()) do
             try
-                let partition, text = acknowledged.Count % 3, $"{started.Port} {acknowledged.Count}"
-                let! offset = produce client null (place topic partition) (plain text)
-                acknowledged.Add((partition, offset, text))
-            with _ ->
-                ()
+                // A connection is useless after a timeout or a close, so each failure gets a new one.
+                use client = new DistantBroker(started.Real.Bootstrap)
 
-            // Slow down, since the versions compete for each entry, and a much slower broker would never win one.
-            do! Task.Delay(10 * (1 + acknowledged.Count))
+                while not (isOver ()) do
+                    let partition, text = acknowledged.Count % 3, $"{started.Port} {acknowledged.Count}"
+                    let! offset = produce client null (place topic partition) (plain text)
+                    acknowledged.Add((partition, offset, text))
+                    // Slow down, since the versions compete for each entry, and a much slower one would never win.
+                    do! Task.Delay(10 * (1 + acknowledged.Count))
+            with failure ->
+                failures.Enqueue $"port {started.Port}: {failure.Message}"
+                do! Task.Delay 100
     }
 
 /// Upgrades while both versions take records. That ends the older broker, unless it has the highest level too. Only the
@@ -152,11 +160,16 @@ let private upgradeBeside (releasedLevel: int, commit: string) (older: Started) 
         do! admin newer.Real "topic create during --partitions 3 --config retention.ms=-1"
         let isOver = ref false
         let ofOlder, ofNewer = ResizeArray(), ResizeArray()
-        let toOlder = produceUntil older "during" (fun () -> isOver.Value) ofOlder
-        let toNewer = produceUntil newer "during" (fun () -> isOver.Value) ofNewer
+        let failures = Collections.Concurrent.ConcurrentQueue()
+        let toOlder = produceUntil older "during" (fun () -> isOver.Value) failures ofOlder
+        let toNewer = produceUntil newer "during" (fun () -> isOver.Value) failures ofNewer
 
         try
-            do! atLast "both versions take records" (fun () -> min ofOlder.Count ofNewer.Count >= 3)
+            try
+                do! atLast "both versions take records" (fun () -> min ofOlder.Count ofNewer.Count >= 3)
+            with :? AssertException as failure ->
+                let causes = String.concat "\n" (Seq.distinct failures)
+                failtest $"{failure.Message}\n{causes}\n{older.Real.Log}\n{newer.Real.Log}"
 
             if commit = snd (List.last releases) then
                 do! atLast "the versions link" (fun () -> hasForwarded older || hasForwarded newer)
