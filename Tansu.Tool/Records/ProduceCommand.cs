@@ -41,7 +41,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     private bool MayFollowTopic => FollowsTopicHash && task.Partitioner is null or Kcat;
 
     // A value is sent before later lines are read, and must lie where their tombstones go.
-    private bool MayDelete(ParsedRecord record) => task.IsJson || task.NullValue is not null || record.Value is null;
+    private bool MayDelete => task.IsJson || task.NullValue is not null;
 
     private KeyHash Hash => task.Partitioner switch
     {
@@ -124,8 +124,11 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     }
 
     private KeyPlacer PlacerOf(int count) => MayFollowTopic && _limits.IsCompacted
-        ? new KeyPlacement(client, task.Topic, count, searches: true, KeyScanLimits.OfCommand) { Usual = Hash }
-            .PlaceAsync
+        ? new KeyPlacement(client, task.Topic, count, searches: true, KeyScanLimits.OfCommand)
+        {
+            Usual = Hash,
+            YieldsToQuota = !MayDelete,
+        }.PlaceAsync
         : KeyPlacement.By(Hash, count);
 
     private async Task<bool> EndTransactionAsync(RecordProducer producer, bool isCommit)
@@ -305,7 +308,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         {
             { Partition: >= 0 } when task.KeepsPartitions => record.Partition,
             _ when task.Partition >= 0 => task.Partition,
-            { Key: { } key } => Noted(await _placeKey!(key, MayDelete(record), CancellationToken.None), record),
+            { Key: { } key } => Noted(await _placeKey!(key, CancellationToken.None), record),
             // Records of one partition stay together, and so keep their order.
             { Partition: >= 0 } => record.Partition % partitionCount,
             _ => _inTurn % partitionCount,

@@ -64,7 +64,6 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
     public async Task PlanAsync(IReadOnlyList<RecordCopy> records, CancellationToken cancellationToken)
     {
         KeepRejections(records);
-        var mayDelete = records.Any(static record => record.Value is null);
         foreach (var record in records.Where(static record => !record.IsRejected))
         {
             var topic = record.Topic;
@@ -77,7 +76,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
                 _targets.Add(topic, target);
             }
 
-            await PartitionOfAsync(record, target, mayDelete, cancellationToken);
+            await PartitionOfAsync(record, target, cancellationToken);
             target.Planned++;
         }
     }
@@ -157,14 +156,14 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
     }
 
     private static async ValueTask<int> PartitionOfAsync(
-        RecordCopy record, ResendTarget target, bool mayDelete, CancellationToken token)
+        RecordCopy record, ResendTarget target, CancellationToken token)
     {
         if (record.PartitionAmong(target.PartitionCount) is { } partition)
         {
             return partition;
         }
 
-        var place = await target.Place(record.Key.GetValueOrDefault(), mayDelete, token);
+        var place = await target.Place(record.Key.GetValueOrDefault(), token);
         if (place.Note is not null)
         {
             target.Notes.Add(place.Note);
@@ -184,8 +183,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
         {
             var target = _targets.GetValueOrDefault(record.Topic) ?? throw new KafkaClientException(
                 new KafkaError(ErrorCode.InvalidTopicException, $"topic {record.Topic} was not in the preview"));
-            var partition = await PartitionOfAsync(record, target, record.Value is null, CancellationToken.None);
-            record.Target = new(target.Topic, partition);
+            record.Target = new(target.Topic, await PartitionOfAsync(record, target, CancellationToken.None));
             var bytes = sizes.GetValueOrDefault(record.Target, RecordBatchHeader.Length) + record.MostBytes;
             if (bytes > target.BatchBytes && sizes.ContainsKey(record.Target))
             {

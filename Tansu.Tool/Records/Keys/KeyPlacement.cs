@@ -8,8 +8,8 @@ namespace Tansu.Tool.Records;
 /// <param name="IsDoubtful">Whether the topic's records suggest that a tombstone would leave a value behind.</param>
 internal readonly record struct KeyPlace(int Partition, string? Note = null, bool IsDoubtful = false);
 
-/// <summary>Chooses the partition of a key, for which <c>mayDelete</c> says that a tombstone may be sent.</summary>
-internal delegate ValueTask<KeyPlace> KeyPlacer(ReadOnlyMemory<byte> key, bool mayDelete, CancellationToken token);
+/// <summary>Chooses the partition of a key.</summary>
+internal delegate ValueTask<KeyPlace> KeyPlacer(ReadOnlyMemory<byte> key, CancellationToken token);
 
 /// <summary>
 /// Places keys beside their earlier records. Clients differ in their hashes, and a record in another partition neither
@@ -33,7 +33,6 @@ internal sealed class KeyPlacement
     private readonly KeyScan _scan;
     private bool _hasSampled;
     private int _searchCount;
-    private int[]? _firstSearch;
 
     /// <summary>The result of the vote, which is held once so that a new key's records stay together.</summary>
     private Vote? _vote;
@@ -56,18 +55,27 @@ internal sealed class KeyPlacement
         _partitionCount = partitionCount;
         _searches = searches;
         _index = new(partitionCount, keys);
-        _scan = new(client, topic, partitionCount, _index, limits);
+        _scan = new(client, topic, partitionCount, _index, limits)
+        {
+            YieldsToQuota = () => YieldsToQuota && IsUniform(_vote ?? HoldVote()),
+        };
     }
 
     /// <summary>The hash for a topic whose records do not contradict it.</summary>
     public KeyHash Usual { get; set; } = KeyHash.Java;
 
+    /// <summary>
+    /// Whether a quota ends the search while all records that were read follow one hash. Only for callers that send no
+    /// tombstone: a tombstone's key exists somewhere, so its search is worth the time.
+    /// </summary>
+    public bool YieldsToQuota { get; init; }
+
     /// <summary>Places keys by one hash, without reading the topic.</summary>
     public static KeyPlacer By(KeyHash hash, int partitionCount) =>
-        (key, _, _) => new(new KeyPlace(hash.PartitionOf(key.Span, partitionCount)));
+        (key, _) => new(new KeyPlace(hash.PartitionOf(key.Span, partitionCount)));
 
     /// <summary>Chooses a partition, as a <see cref="KeyPlacer"/>.</summary>
-    public async ValueTask<KeyPlace> PlaceAsync(ReadOnlyMemory<byte> key, bool mayDelete, CancellationToken token)
+    public async ValueTask<KeyPlace> PlaceAsync(ReadOnlyMemory<byte> key, CancellationToken token)
     {
         if (!_hasSampled && _partitionCount > 1)
         {
@@ -80,18 +88,10 @@ internal sealed class KeyPlacement
 
         // A sample of tombstones, or of very few keys, confirms nothing.
         var needsSearch = _index.Contradicts(Usual) || (_index.Votes < MinVotes && _index.HomesOf(key.Span) is []);
-
-        // A tombstone's key exists somewhere, so the search is worth its time.
-        _scan.YieldsToQuota = needsSearch && !mayDelete && IsUniform(_vote ?? HoldVote());
         while (needsSearch && _hasSampled && _searches && _searchCount < 2 && _scan.CanSearch && !IsSettled(key.Span))
         {
             // A single key needs only its candidates. More keys are a list, for which a joint read saves round trips.
-            _firstSearch ??= SearchedFor(key.Span);
-            await _scan.SearchAsync(_searchCount == 0 ? _firstSearch : AllPartitions(), token);
-
-            // A second hash, or a later tombstone in a preview, resumes a search that a quota has ended.
-            _searchCount += _scan.HasYielded ? 0 : 1;
-            _scan.YieldsToQuota &= IsUniform(_vote ?? HoldVote());
+            await _scan.SearchAsync(++_searchCount == 1 ? SearchedFor(key.Span) : AllPartitions(), token);
         }
 
         return Place(key.Span);

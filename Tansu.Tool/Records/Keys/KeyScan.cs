@@ -49,11 +49,8 @@ internal sealed class KeyScan(
     /// <summary>Whether a quota has throttled a search. Searching on would delay the user's consumers too.</summary>
     private bool _hasMetQuota;
 
-    /// <summary>Whether a quota ends a search, because the sample alone places nearly all keys.</summary>
-    public bool YieldsToQuota { get; set; }
-
-    /// <summary>Whether a quota has ended the searches, for as long as <see cref="YieldsToQuota"/> is set.</summary>
-    public bool HasYielded => _hasMetQuota && YieldsToQuota;
+    /// <summary>Decides whether a throttled search ends.</summary>
+    public required Func<bool> YieldsToQuota { get; init; }
 
     /// <summary>Whether a request has failed, as it does without the Read ACL.</summary>
     public bool HasFailed { get; private set; }
@@ -66,7 +63,8 @@ internal sealed class KeyScan(
 
     private long SearchBytesLeft => limits.SearchBytes - _searchedBytes;
 
-    private bool MayFetch => !HasFailed && !HasYielded && !index.IsFull && _searching.Elapsed < limits.Time;
+    private bool MayFetch =>
+        !HasFailed && !index.IsFull && _searching.Elapsed < limits.Time && !(_hasMetQuota && YieldsToQuota());
 
     /// <summary>Whether all records of a partition have been read.</summary>
     public bool HasRead(int partition) => _readUpTo[partition] >= _ends[partition];

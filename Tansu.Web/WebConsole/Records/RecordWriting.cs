@@ -132,7 +132,7 @@ internal sealed class RecordWriting(
         }
 
         var searches = record.Value is null || (await TopicLimits.ReadAsync(_client, topic, token)).IsCompacted;
-        var place = await PlacerOf(topic, count, searches, [key])(key, record.Value is null, token);
+        var place = await PlacerOf(topic, count, searches, [key])(key, token);
         return record.Value is not null || !place.IsDoubtful ? place : throw new ConsoleException(
             ConsoleException.Conflict,
             "the key's partition is unknown, because the key lies in several, or was not found in a large topic that "

@@ -120,7 +120,7 @@ let private limited (user: User, bootstrap: string) =
         let placement = KeyPlacement(client, topic, 6, true, limits, bytes, Usual = usual)
 
         let places = [
-            for key in bytes -> placement.PlaceAsync(key, false, CancellationToken.None).AsTask().Result
+            for key in bytes -> placement.PlaceAsync(key, CancellationToken.None).AsTask().Result
         ]
 
         places, fetches.Value
@@ -212,24 +212,20 @@ let private hiddenUnderQuota (user: User, _) =
 let private resentUnderQuota (user: User, _) =
     let value = String('v', 1000)
 
-    let strays =
+    let key =
         named "java" 20
-        |> List.filter (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
-        |> List.distinctBy (hashed KeyHash.Java)
-
-    let key, other = strays[0], strays[1]
+        |> List.find (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
 
     create user "t"
     write user "t --partitioner crc32" value (named "first" 42_000) |> ignore
     write user "t --partitioner murmur2" value [ key ] |> ignore
     write user "t --partitioner crc32" value (named "last" 18_000) |> ignore
-    user.Run "topic create parked -p 2"
-    write user "parked -p 0" "v" [ key ] |> ignore
-    write user "parked -p 1" "" [ other; key ] |> ignore
+    user.Run "topic create parked"
+    write user "parked" "v" [ key ] |> ignore
     user.Run "quota set --user default consumer_byte_rate=700000"
     Expect.equal (user.Resend "parked --to t --execute").ExitCode 0 "resent"
     user.Run "quota delete --user default consumer_byte_rate"
-    Expect.isFalse (live user "t" |> List.exists (fst >> (=) key)) "the key is live"
+    Expect.equal (live user "t" |> List.filter (fst >> (=) key)) (placed KeyHash.Java [ key ]) "the key's values"
 
 let private asKcat (user: User, bootstrap: string) =
     use scratch = new Scratch()
@@ -277,7 +273,7 @@ let tests =
                 Tier.all, "a quota ends the search for a key", underQuota
                 Tier.all, "a quota does not end the search in a topic that has got more partitions", grownUnderQuota
                 Tier.all, "a quota does not end the search for a tombstone's key", hiddenUnderQuota
-                Tier.all, "a resent tombstone resumes the search that a quota has ended", resentUnderQuota
+                Tier.all, "a quota does not end the search for a resent key", resentUnderQuota
                 Tier.all, "tombstones find keys in other and in several partitions", severalPlaces
                 Tier.all, "a search is bounded, and reports the keys that it may have missed", limited
             ] do
