@@ -150,6 +150,30 @@ let tests =
             Expect.equal (suspectAfter (firstBy "ads" places) places) "ads" "the cause"
             Expect.isEmpty (losersTo "ads" places) "displaced")
 
+        testCase "a team that has become a cause in doubt loses no more than the largest holder" (fun () ->
+            let ads count =
+                List.replicate 2 (place "ads" 7_200_000L 0L) @ busy "ads" (count - 2)
+
+            let places shop =
+                steady "shop" shop 0L @ steady "mail" 24 0L @ ads (40 - shop)
+
+            let overflow = firstBy "ads" (places 28) |> exceed 1000L "shop" (places 28)
+            let lost = losersAfter overflow (place "audit" 0L 0L) 0 (places 20)
+            Expect.equal (List.sort lost) [ "ads", 4; "mail", 8; "shop", 4 ] "lost"
+            Expect.equal (fst lost.Head) "mail" "the first to lose")
+
+        testCase "a leak that has been cut down to its share keeps the blame" (fun () ->
+            let teams mail =
+                List.replicate 28 (place "shop" 7_200_000L 0L) @ steady "mail" mail 0L
+
+            let places = teams 22 @ busy "ads" 8 @ busy "audit" 6
+
+            let overflow =
+                firstBy "ads" (teams 24 @ busy "ads" 12) |> exceed 1000L "audit" places
+
+            Expect.equal (suspectAfter overflow places) "ads" "the cause"
+            Expect.equal (losersAfter overflow (place "audit" 0L 0L) 0 places) [ "mail", 2 ] "lost")
+
         testCase "a burst that has ended does not take the blame for a later leak" (fun () ->
             for ofShop, lost in [ 2, [ "ads", 31 ]; 20, [ "ads", 22 ]; 30, [ "ads", 12; "shop", 9 ] ] do
                 let places = steady "shop" ofShop 0L @ busy "ads" (64 - ofShop)
