@@ -100,12 +100,6 @@ module Displacement =
     let private largeAmong (all: Holding<'Item>) (parts: Holding<'Item>[]) =
         parts |> Array.filter (fun one -> one.Weight > shareOf all)
 
-    /// Adds a noted holder that displacement has cut down to its share, so that the blame stays with it.
-    let private blamableAmong (overflow: Overflow) (all: Holding<'Item>) (parts: Holding<'Item>[]) =
-        parts
-        |> Array.filter (fun one -> one.Weight = shareOf all && overflow.LastToGrow.Contains one.HolderPath)
-        |> Array.append (largeAmong all parts)
-
     let private claimOf (overflow: Overflow) path =
         defaultArg (overflow.Claims.TryFind path) 0L
 
@@ -192,11 +186,9 @@ module Displacement =
             match largeAmong all holding.Parts.Value with
             | [||] -> state
             | large ->
-                let grown = noteGrowth (blamableAmong state all holding.Parts.Value) state
-
                 let next =
                     pathByParent.TryFind holding.HolderPath
-                    |> Option.fold (noteExcess overflow.LastToGrow holding large) grown
+                    |> Option.fold (noteExcess overflow.LastToGrow holding large) (noteGrowth large state)
 
                 let claims =
                     if overflow.LastToGrow.IsEmpty then
@@ -214,7 +206,9 @@ module Displacement =
             Claims = Array.foldBack Map.remove (Array.scan pathOf "" names) overflow.Claims
     }
 
-    let private suspectAmong (overflow: Overflow) (large: Holding<'Item>[]) (parts: Holding<'Item>[]) =
+    let private suspectAmong (overflow: Overflow) (all: Holding<'Item>) (parts: Holding<'Item>[]) =
+        let large = largeAmong all parts
+
         match large, Array.filter isMostlyIdle large with
         | [||], _ -> parts |> Array.maxBy _.Weight
         | _, [||] ->
@@ -226,7 +220,7 @@ module Displacement =
     /// Finds the part of a holding that most likely leaks. Of the parts above their share, that is one whose places are
     /// mostly idle, or else the last one to grow. The largest part may be healthy, so its size counts only at last.
     let suspect overflow (all: Holding<'Item>) (holding: Holding<'Item>) =
-        suspectAmong overflow (blamableAmong overflow all holding.Parts.Value) holding.Parts.Value
+        suspectAmong overflow all holding.Parts.Value
 
     /// Takes the longest idle places and then the newest, until they free enough without exceeding what may be lost.
     let private take needed spare (isAllowed: Place<'Item> -> bool) (victim: Holding<'Item>) =
@@ -282,7 +276,7 @@ module Displacement =
 
             let ofSuspect () =
                 if (weight < share || isReturning) && others.Length > 0 then
-                    takeAny (suspectAmong overflow (largeAmong all others) others)
+                    takeAny (suspectAmong overflow all others)
                 else
                     None
 

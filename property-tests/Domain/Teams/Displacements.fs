@@ -162,17 +162,12 @@ let tests =
             Expect.equal (List.sort lost) [ "ads", 4; "mail", 8; "shop", 4 ] "lost"
             Expect.equal (fst lost.Head) "mail" "the first to lose")
 
-        testCase "a leak that has been cut down to its share keeps the blame" (fun () ->
-            let teams mail =
-                List.replicate 28 (place "shop" 7_200_000L 0L) @ steady "mail" mail 0L
-
-            let places = teams 22 @ busy "ads" 8 @ busy "audit" 6
-
-            let overflow =
-                firstBy "ads" (teams 24 @ busy "ads" 12) |> exceed 1000L "audit" places
-
+        testCase "a team that was taken for the leak loses the blame at its share" (fun () ->
+            let places = steady "ads" 52 0L @ busy "shop" 8 @ busy "mail" 4
+            let first = firstBy "ads" (steady "ads" 52 0L @ busy "shop" 12)
+            let overflow = exceed 1000L "ads" places first
             Expect.equal (suspectAfter overflow places) "ads" "the cause"
-            Expect.equal (losersAfter overflow (place "audit" 0L 0L) 0 places) [ "mail", 2 ] "lost")
+            Expect.equal (losersAfter overflow (place "mail" 0L 0L) 0 places) [ "ads", 24 ] "lost")
 
         testCase "a burst that has ended does not take the blame for a later leak" (fun () ->
             for ofShop, lost in [ 2, [ "ads", 31 ]; 20, [ "ads", 22 ]; 30, [ "ads", 12; "shop", 9 ] ] do
