@@ -37,6 +37,11 @@ let private hashed (hash: KeyHash) (key: string) =
 let private placed hash (keys: string list) =
     List.sort [ for key in keys -> key, hashed hash key ]
 
+/// A key that Java and librdkafka put into different partitions.
+let private placedDifferently (prefix: string) =
+    named prefix 20
+    |> List.find (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
+
 let private twoFamilies (user: User, _) =
     let manual, before, after =
         named "manual" 20, named "before" 3000, named "after" 3000
@@ -171,11 +176,7 @@ let private underQuota (user: User, _) =
     |> ignore
 
     user.Run "quota set --user default consumer_byte_rate=200000"
-
-    let key =
-        named "new" 20
-        |> List.find (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
-
+    let key = placedDifferently "new"
     let notes = user.Cat("produce t -K=", [ $"{key}=v" ]).Error
     Expect.stringContains notes "a limited search" "the search ends early"
     user.Run "quota delete --user default consumer_byte_rate"
@@ -209,23 +210,26 @@ let private hiddenUnderQuota (user: User, _) =
     Expect.isEmpty (live user "t" |> List.filter (fun (key, _) -> List.contains key hidden)) "live keys"
 
 /// The search's time suffices for the one partition in which the key can hide, but not for all six.
-let private resentUnderQuota (user: User, _) =
+/// Returns the live places of the key after a value, or a tombstone for an empty one, was resent.
+let private resendUnderQuota (user: User) (key: string) (resent: string) =
     let value = String('v', 1000)
-
-    let key =
-        named "java" 20
-        |> List.find (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
-
     create user "t"
     write user "t --partitioner crc32" value (named "first" 42_000) |> ignore
     write user "t --partitioner murmur2" value [ key ] |> ignore
     write user "t --partitioner crc32" value (named "last" 18_000) |> ignore
     user.Run "topic create parked"
-    write user "parked" "v" [ key ] |> ignore
+    write user "parked" resent [ key ] |> ignore
     user.Run "quota set --user default consumer_byte_rate=700000"
     Expect.equal (user.Resend "parked --to t --execute").ExitCode 0 "resent"
     user.Run "quota delete --user default consumer_byte_rate"
-    Expect.equal (live user "t" |> List.filter (fst >> (=) key)) (placed KeyHash.Java [ key ]) "the key's values"
+    live user "t" |> List.filter (fst >> (=) key)
+
+let private resentValue (user: User, _) =
+    let key = placedDifferently "java"
+    Expect.equal (resendUnderQuota user key "v") (placed KeyHash.Java [ key ]) "the key's values"
+
+let private resentTombstone (user: User, _) =
+    Expect.isEmpty (resendUnderQuota user (placedDifferently "java") "") "the key's values"
 
 let private asKcat (user: User, bootstrap: string) =
     use scratch = new Scratch()
@@ -273,7 +277,8 @@ let tests =
                 Tier.all, "a quota ends the search for a key", underQuota
                 Tier.all, "a quota does not end the search in a topic that has got more partitions", grownUnderQuota
                 Tier.all, "a quota does not end the search for a tombstone's key", hiddenUnderQuota
-                Tier.all, "a quota does not end the search for a resent key", resentUnderQuota
+                Tier.all, "a quota does not end the search for a resent key", resentValue
+                Tier.all, "a quota does not end the search for a resent tombstone's key", resentTombstone
                 Tier.all, "tombstones find keys in other and in several partitions", severalPlaces
                 Tier.all, "a search is bounded, and reports the keys that it may have missed", limited
             ] do
