@@ -57,7 +57,7 @@ internal sealed class KeyPlacement
         _index = new(partitionCount, keys);
         _scan = new(client, topic, partitionCount, _index, limits)
         {
-            YieldsToQuota = () => YieldsToQuota && IsUniform(_vote ?? HoldVote()),
+            EndsWhenThrottled = () => YieldsToQuota && IsUniform(CurrentVote),
         };
     }
 
@@ -69,6 +69,8 @@ internal sealed class KeyPlacement
     /// tombstone: a tombstone's key exists somewhere, so its search is worth the time.
     /// </summary>
     public bool YieldsToQuota { get; init; }
+
+    private Vote CurrentVote => _vote ?? HoldVote();
 
     /// <summary>Places keys by one hash, without reading the topic.</summary>
     public static KeyPlacer By(KeyHash hash, int partitionCount) =>
@@ -112,14 +114,14 @@ internal sealed class KeyPlacement
 
     // In a topic of a single hash, only a key that this tool has once placed by its usual hash can lie elsewhere.
     private int[] SearchedFor(ReadOnlySpan<byte> key) =>
-        IsUniform(_vote ?? HoldVote()) ? [Usual.PartitionOf(key, _partitionCount)] : CandidatesOf(key);
+        IsUniform(CurrentVote) ? [Usual.PartitionOf(key, _partitionCount)] : CandidatesOf(key);
 
     private bool IsUniform(Vote vote) => vote.Hash != Usual && _index.ShareAgainst(vote.Hash) == 0;
 
     // Whether further reading cannot change a key's partition.
     private bool IsSettled(ReadOnlySpan<byte> key)
     {
-        var vote = _vote ?? HoldVote();
+        var vote = CurrentVote;
         var byVote = vote.Hash.PartitionOf(key, _partitionCount);
         var byUsual = Usual.PartitionOf(key, _partitionCount);
         return HasRead(key)

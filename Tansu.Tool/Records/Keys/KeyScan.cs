@@ -50,7 +50,7 @@ internal sealed class KeyScan(
     private bool _hasMetQuota;
 
     /// <summary>Decides whether a throttled search ends.</summary>
-    public required Func<bool> YieldsToQuota { get; init; }
+    public required Func<bool> EndsWhenThrottled { get; init; }
 
     /// <summary>Whether a request has failed, as it does without the Read ACL.</summary>
     public bool HasFailed { get; private set; }
@@ -64,7 +64,7 @@ internal sealed class KeyScan(
     private long SearchBytesLeft => limits.SearchBytes - _searchedBytes;
 
     private bool MayFetch =>
-        !HasFailed && !index.IsFull && _searching.Elapsed < limits.Time && !(_hasMetQuota && YieldsToQuota());
+        !HasFailed && !index.IsFull && _searching.Elapsed < limits.Time && !(_hasMetQuota && EndsWhenThrottled());
 
     /// <summary>Whether all records of a partition have been read.</summary>
     public bool HasRead(int partition) => _readUpTo[partition] >= _ends[partition];
