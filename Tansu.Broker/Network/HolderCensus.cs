@@ -36,17 +36,11 @@ internal sealed class HolderCensus<T>(IEnumerable<T> items, Func<T, Place<T>> pl
     /// <inheritdoc cref="Displacement.suspect"/>
     public Holding<T> SuspectIn(Holding<T> all, Holding<T> holding) => Displacement.suspect(_overflow, all, holding);
 
-    /// <summary>Chooses the items that the caller must remove, as <see cref="Displacement.find"/> does.</summary>
+    /// <summary>Chooses the items that the caller must remove, as <see cref="Displacement.displace"/> does.</summary>
     public T[] Displace(string[] names, int sharedNames, long growth, long needed)
     {
         var all = Take();
-        _overflow = Displacement.exceed(NowMs, all, names, _overflow);
-        var found = Displacement.find(_overflow, all, names, sharedNames, growth, needed);
-        if (found is [var loser, ..])
-        {
-            _overflow = Displacement.displaced(placeOf(loser).HolderNames, _overflow);
-        }
-
+        (var found, _overflow) = Displacement.displace(NowMs, all, names, sharedNames, growth, needed, _overflow);
         return found;
     }
 }

@@ -34,19 +34,12 @@ type Holding<'Item> = {
     Parts: Lazy<Holding<'Item>[]>
 }
 
-/// The large holders at the time when a limit was reached, by their paths. Later restarts do not move the blame.
+/// The history of a limit since it was reached. Holders are known by their paths.
 type Overflow = {
-    /// The weights that they had, and may return to.
+    /// The weights of the holders when the limit was first exceeded, but at least their share.
     Claims: Map<string, int64>
-    /// The holders that were the last to grow among their peers.
-    LastToGrow: Set<string>
-    /// The largest holders that grew after the arrival of a peer, which only looks younger since it has doubled.
-    Doubtful: Set<string>
-    /// The holders of both kinds that have exceeded the limit as the largest among their peers.
-    Causes: Set<string>
-    /// For a holder without a large peer, the younger one that exceeded the limit first, and may be the leak. The
-    /// holder is no cause for that rival, unless it exceeds the limit at the weight that it had then.
-    Rivals: Map<string, string * int64>
+    /// The large holders that have asked for more than they had or could get, as a leak does.
+    Suspects: Set<string>
     /// The last time at which a newcomer exceeded the limit.
     ExceededAtMs: int64
 }
@@ -97,21 +90,16 @@ module Displacement =
     /// The weight that any holder may get, and never loses. A consumer alone needs up to three connections.
     let private shareOf (all: Holding<'Item>) = max 3L (all.Weight / 8L)
 
-    let private largeAmong (all: Holding<'Item>) (parts: Holding<'Item>[]) =
-        parts |> Array.filter (fun one -> one.Weight > shareOf all)
-
-    let private claimOf (overflow: Overflow) path =
-        defaultArg (overflow.Claims.TryFind path) 0L
+    /// The parts of a holding that have their share, and so on within these parts.
+    let rec private largeWithin share (holding: Holding<'Item>) = [
+        for part in holding.Parts.Value do
+            if part.Weight >= share then
+                yield part
+                yield! largeWithin share part
+    ]
 
     /// The state before a limit is reached.
-    let noOverflow () = {
-        Claims = Map.empty
-        LastToGrow = Set.empty
-        Doubtful = Set.empty
-        Causes = Set.empty
-        Rivals = Map.empty
-        ExceededAtMs = 0L
-    }
+    let noOverflow () = { Claims = Map.empty; Suspects = Set.empty; ExceededAtMs = 0L }
 
     /// Forgets an overflow once no newcomer has exceeded the limit for ten minutes.
     let recent (nowMs: int64) (overflow: Overflow) =
@@ -120,107 +108,39 @@ module Displacement =
         else
             noOverflow ()
 
-    let private cameAfter (largest: Holding<'Item>) (one: Holding<'Item>) =
-        one.Places |> Array.forall (fun place -> place.AgeMs < largest.MedianAgeMs)
+    /// The claims of the present holders and of a newcomer with these names. Small holders' parts need none.
+    let private claimsOf share (all: Holding<'Item>) (names: string[]) =
+        Map [
+            for path in Array.scan pathOf "" names do
+                path, share
 
-    /// Notes the growth of the large parts of a holding.
-    let private noteGrowth (large: Holding<'Item>[]) (overflow: Overflow) =
-        let last, largest = Array.minBy _.MedianAgeMs large, Array.maxBy _.Weight large
+            for holding in all :: largeWithin share all do
+                for one in holding.Parts.Value do
+                    one.HolderPath, max share one.Weight
+        ]
 
-        let hasDoubled (one: Holding<'Item>) =
-            one.MedianAgeMs < largest.MedianAgeMs && not (cameAfter largest one)
+    let private claimOf (overflow: Overflow) (one: Holding<'Item>) =
+        defaultArg (overflow.Claims.TryFind one.HolderPath) 0L
 
-        let overflow =
-            if Array.exists hasDoubled large then
-                { overflow with Doubtful = overflow.Doubtful.Add largest.HolderPath }
-            else
-                overflow
+    /// Whether a holder has more than it had. One more place does not count, since a client's bootstrap needs it.
+    let private hasOutgrown (overflow: Overflow) path weight =
+        overflow.Claims.TryFind path |> Option.exists (fun had -> weight > had + 1L)
 
-        // The known holder may have had only a burst, which must not hide a later leak.
-        let hasOvertaken =
-            last.Weight > claimOf overflow last.HolderPath
-            && Array.sumBy (fun one -> if one.Weight >= last.Weight then 1 else 0) large = 1
+    let private isSuspect (overflow: Overflow) share (one: Holding<'Item>) =
+        one.Weight >= share
+        && (overflow.Suspects.Contains one.HolderPath
+            || hasOutgrown overflow one.HolderPath one.Weight)
 
-        if
-            hasOvertaken
-            || not (large |> Array.exists (_.HolderPath >> overflow.LastToGrow.Contains))
-        then
-            { overflow with LastToGrow = overflow.LastToGrow.Add last.HolderPath }
-        else
-            overflow
-
-    /// Notes that the part of a holding with this path exceeds the limit. `known` is the earlier `LastToGrow`.
-    let private noteExcess (known: Set<string>) (holding: Holding<'Item>) large (overflow: Overflow) path =
-        let largest: Holding<'Item> = Array.maxBy _.Weight large
-
-        let isYounger =
-            holding.Parts.Value
-            |> Array.forall (fun one -> one.HolderPath <> path || cameAfter largest one)
-
-        if
-            largest.HolderPath = path
-            && (overflow.LastToGrow + overflow.Doubtful).Contains path
-        then
-            let stillRival holder (_, weight) =
-                holder <> path || largest.Weight < weight
-
-            {
-                overflow with
-                    LastToGrow = overflow.LastToGrow.Add path
-                    Causes = overflow.Causes.Add path
-                    Rivals = Map.filter stillRival overflow.Rivals
-            }
-        elif large.Length = 1 && isYounger && not (known.Contains largest.HolderPath) then
-            { overflow with Rivals = overflow.Rivals.Add(largest.HolderPath, (path, largest.Weight)) }
-        else
-            overflow
-
-    /// Notes that a newcomer with these names exceeds the limit.
-    let exceed (nowMs: int64) (all: Holding<'Item>) (names: string[]) (overflow: Overflow) =
-        let pathByParent = Array.scan pathOf "" names |> Array.pairwise |> Map.ofArray
-
-        let claim claims one =
-            Map.add one.HolderPath one.Weight claims
-
-        let rec note (state: Overflow) (holding: Holding<'Item>) =
-            match largeAmong all holding.Parts.Value with
-            | [||] -> state
-            | large ->
-                let next =
-                    pathByParent.TryFind holding.HolderPath
-                    |> Option.fold (noteExcess overflow.LastToGrow holding large) (noteGrowth large state)
-
-                let claims =
-                    if overflow.LastToGrow.IsEmpty then
-                        Array.fold claim next.Claims large
-                    else
-                        next.Claims
-
-                Array.fold note { next with Claims = claims } large
-
-        note { overflow with ExceededAtMs = nowMs } all
-
-    /// Keeps a displaced holder from taking its places back.
-    let displaced (names: string[]) (overflow: Overflow) = {
-        overflow with
-            Claims = Array.foldBack Map.remove (Array.scan pathOf "" names) overflow.Claims
-    }
-
-    let private suspectAmong (overflow: Overflow) (all: Holding<'Item>) (parts: Holding<'Item>[]) =
-        let large = largeAmong all parts
-
-        match large, Array.filter isMostlyIdle large with
-        | [||], _ -> parts |> Array.maxBy _.Weight
-        | _, [||] ->
-            match large |> Array.filter (_.HolderPath >> overflow.LastToGrow.Contains) with
-            | [||] -> large |> Array.minBy _.MedianAgeMs
-            | known -> known |> Array.maxBy _.Weight
-        | _, idle -> idle |> Array.maxBy _.IdleWeight
-
-    /// Finds the part of a holding that most likely leaks. Of the parts above their share, that is one whose places are
-    /// mostly idle, or else the last one to grow. The largest part may be healthy, so its size counts only at last.
+    /// Finds the part of a holding that most likely leaks: a large one whose places are mostly idle, or else the
+    /// largest suspect. The largest part may be healthy, so its size counts only at last.
     let suspect overflow (all: Holding<'Item>) (holding: Holding<'Item>) =
-        suspectAmong overflow all holding.Parts.Value
+        let share, parts = shareOf all, holding.Parts.Value
+
+        match parts |> Array.filter (fun one -> one.Weight > share && isMostlyIdle one) with
+        | [||] ->
+            parts
+            |> Array.maxBy (fun one -> isSuspect overflow share one, one.Weight, claimOf overflow one)
+        | idle -> idle |> Array.maxBy _.IdleWeight
 
     /// Takes the longest idle places and then the newest, until they free enough without exceeding what may be lost.
     let private take needed spare (isAllowed: Place<'Item> -> bool) (victim: Holding<'Item>) =
@@ -238,68 +158,100 @@ module Displacement =
 
         if freed >= needed then Some(taken.ToArray()) else None
 
-    /// Finds the places that free the weight `needed` for a newcomer, which then holds `growth` more; empty if it must
-    /// be rejected. Holders are compared by each of its `names`, apart from the first `sharedNames`, which the loser
-    /// must share. The loser stays ahead of the newcomer, so clients that reconnect never take a place back.
-    let find (overflow: Overflow) (all: Holding<'Item>) (names: string[]) (sharedNames: int) growth needed : 'Item[] =
+    /// Finds the places of its peers that the holder with this path may take.
+    let private takeFromPeers (overflow: Overflow) share (parts: Holding<'Item>[]) path growth needed =
+        let mine, others = parts |> Array.partition (fun one -> one.HolderPath = path)
+        let weight, idleWeight = Array.sumBy _.Weight mine, Array.sumBy _.IdleWeight mine
+        let suspects = others |> Array.filter (isSuspect overflow share)
+
+        let isTrusted =
+            not (
+                mine |> Array.exists (isSuspect overflow share)
+                || hasOutgrown overflow path (weight + 1L)
+            )
+
+        let isReturning = isTrusted && overflow.Claims.ContainsKey path
+
+        let quiet =
+            mine
+            |> Array.tryFind (fun one -> weight >= share && isMostlyIdle one && one.MedianAgeMs >= graceMs)
+
+        // A loser that stays ahead of the newcomer cannot take the place back by reconnecting.
+        let ahead = max share (weight + growth)
+
+        // A healthy team can pause, so even its idle places go only to a smaller or a returning holder.
+        let ofIdlest () =
+            let victim =
+                parts |> Array.maxBy (fun one -> min one.IdleWeight (one.Weight - share))
+
+            let kept =
+                if isReturning then
+                    min ahead (max share (claimOf overflow victim))
+                else
+                    ahead
+
+            let spare = min (victim.Weight - kept) (victim.IdleWeight - idleWeight - growth)
+            victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)
+
+        // A mostly idle holder may be the leak, and at most gets back from a suspect what it had.
+        let takeAny kept (victim: Holding<'Item>) =
+            let isOwed one =
+                isTrusted && weight < claimOf overflow one && isSuspect overflow share victim
+
+            if Option.forall isOwed quiet then
+                take needed (victim.Weight - kept) (fun _ -> true) victim
+            else
+                None
+
+        let ofSuspect () =
+            match suspects with
+            | [| only |] when isTrusted -> takeAny (if isReturning && quiet.IsNone then share else ahead) only
+            | _ -> None
+
+        // Only a sole suspect is held back. Of two, either may be the leak, so all holders are evened out.
+        let ofLargest () =
+            if others.Length > 0 && (weight < share || suspects.Length > 0) then
+                takeAny ahead (Array.maxBy _.Weight others)
+            else
+                None
+
+        List.tryPick (fun rule -> rule ()) [ ofIdlest; ofSuspect; ofLargest ]
+
+    /// Lets a newcomer exceed the limit. Returns the places that free the weight `needed` for it, after which it holds
+    /// `growth` more, or none if it must be rejected. Holders are compared by each of its `names`, apart from the first
+    /// `sharedNames`, which the loser must share.
+    let displace nowMs (all: Holding<'Item>) (names: string[]) (sharedNames: int) growth needed (before: Overflow) =
         let share = shareOf all
 
-        let rec search depth (holding: Holding<'Item>) =
-            let parts = holding.Parts.Value
-            let path = pathOf holding.HolderPath names[depth]
-            let mine, others = parts |> Array.partition (fun one -> one.HolderPath = path)
-            let own = Array.tryHead mine
-            let weight = own |> Option.fold (fun _ one -> one.Weight) 0L
-            let idleWeight = own |> Option.fold (fun _ one -> one.IdleWeight) 0L
-            let isReturning = weight < claimOf overflow path
-            let ahead = max share (weight + growth)
-
-            let ofIdlest () =
-                let victim =
-                    parts |> Array.maxBy (fun one -> min one.IdleWeight (one.Weight - share))
-
-                // A healthy team can pause, so even its idle places go only to a smaller or a returning holder.
-                let kept =
-                    if isReturning && not (overflow.Causes.Contains path) then
-                        min ahead (max share (claimOf overflow victim.HolderPath))
-                    else
-                        ahead
-
-                let spare = min (victim.Weight - kept) (victim.IdleWeight - idleWeight - growth)
-                victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)
-
-            // A doubtful holder may be healthy, and so loses places only while it is the largest.
-            let takeAny (blamed: Holding<'Item>) =
-                let isDoubtful = overflow.Doubtful.Contains blamed.HolderPath
-                let victim = if isDoubtful then Array.maxBy _.Weight others else blamed
-                take needed (victim.Weight - ahead) (fun _ -> true) victim
-
-            let ofSuspect () =
-                if (weight < share || isReturning) && others.Length > 0 then
-                    takeAny (suspectAmong overflow all others)
-                else
-                    None
-
-            // A healthy team may be the first to exceed a limit that an idle leak has used up.
-            let ofCause () =
-                if own |> Option.exists (fun one -> isMostlyIdle one && one.MedianAgeMs >= graceMs) then
-                    None
-                else
-                    others
-                    |> Array.filter (_.HolderPath >> overflow.Causes.Contains)
-                    |> Array.filter (_.HolderPath >> overflow.Rivals.TryFind >> Option.forall (fst >> (<>) path))
-                    |> Array.sortByDescending _.Weight
-                    |> Array.tryHead
-                    |> Option.bind takeAny
-
-            let ofOwn () =
-                own
-                |> Option.filter (fun _ -> depth + 1 < names.Length)
-                |> Option.bind (search (depth + 1))
-
-            if depth < sharedNames || parts.Length = 0 then
-                ofOwn ()
+        let overflow =
+            if before.Claims.IsEmpty then
+                { before with Claims = claimsOf share all names }
             else
-                List.tryPick (fun rule -> rule ()) [ ofIdlest; ofSuspect; ofCause; ofOwn ]
+                before
 
-        search 0 all |> Option.defaultValue [||]
+        // Also returns the paths at which the newcomer asks for more than it had or gets.
+        let rec search depth (holding: Holding<'Item>) : 'Item[] * string list =
+            let parts, path = holding.Parts.Value, pathOf holding.HolderPath names[depth]
+            let own = parts |> Array.tryFind (fun one -> one.HolderPath = path)
+
+            let found =
+                if depth < sharedNames || parts.Length = 0 then
+                    None
+                else
+                    takeFromPeers overflow share parts path growth needed
+
+            match found, own with
+            | Some items, Some one when hasOutgrown overflow path (one.Weight + 1L) -> items, [ path ]
+            | Some items, _ -> items, []
+            | None, Some one when depth + 1 < names.Length ->
+                let items, paths = search (depth + 1) one
+                items, path :: paths
+            | None, _ -> [||], [ path ]
+
+        let items, paths = search 0 all
+
+        let suspects =
+            largeWithin share all
+            |> List.filter (fun one -> isSuspect overflow share one || List.contains one.HolderPath paths)
+
+        items, { overflow with Suspects = Set [ for one in suspects -> one.HolderPath ]; ExceededAtMs = nowMs }

@@ -15,6 +15,7 @@ let tests =
         LargeHolders.tests
         ForeignSchemas.tests
         Displacements.tests
+        LeakStories.tests
         Nodes.tests
         NodeWatches.tests
         Calendars.tests

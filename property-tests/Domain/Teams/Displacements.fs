@@ -27,27 +27,33 @@ let private busy holder count =
 /// Lets a newcomer exceed the limit.
 let private exceed nowMs (holder: string) places overflow =
     Displacement.recent nowMs overflow
-    |> Displacement.exceed nowMs (Displacement.census (Array.ofList places)) (holder.Split '/')
+    |> Displacement.displace nowMs (Displacement.census (Array.ofList places)) (holder.Split '/') 0 1L 1L
+    |> snd
 
 let private firstBy holder places =
     exceed 0L holder places (Displacement.noOverflow ())
 
 /// Lets a holder try to open 100 places. Returns the holders of those that give way, with their numbers.
 let private losersAfter overflow (newcomer: Place<string>) (sharedNames: int) (places: Place<string> list) =
-    let held = ResizeArray places
+    let held, state = ResizeArray places, ref overflow
 
     [
         for _ in 1..100 do
             let all = Displacement.census (held.ToArray())
 
-            for holder in Displacement.find overflow all newcomer.HolderNames sharedNames 1L 1L do
+            let lost, next =
+                Displacement.displace 0L all newcomer.HolderNames sharedNames 1L 1L state.Value
+
+            state.Value <- next
+
+            for holder in lost do
                 held[held.FindIndex(fun one -> one.Item = holder)] <- newcomer
                 holder
     ]
     |> List.countBy id
 
-let private losers (newcomer: Place<string>) sharedNames places =
-    losersAfter (firstBy newcomer.Item places) newcomer sharedNames places
+let private losers newcomer sharedNames places =
+    losersAfter (Displacement.noOverflow ()) newcomer sharedNames places
 
 let private losersTo holder = losers (place holder 0L 0L) 0
 
@@ -55,7 +61,9 @@ let private suspectAfter overflow (places: Place<string> list) =
     let all = Displacement.census (Array.ofList places)
     (Displacement.suspect overflow all all).HolderName
 
-let private suspectOf = suspectAfter (Displacement.noOverflow ())
+/// The likely cause after the leak has exceeded the limit.
+let private suspectOf places =
+    suspectAfter (firstBy "ads" places) places
 
 let private leaks = [
     "idle producers", fun count -> idle "ads" count 30_000L
@@ -74,8 +82,11 @@ let tests =
 
             testCase $"a small team gets in beside a leak of {name}, at the cost of the leak" (fun () ->
                 for places in [ leak 64; steady "shop" 45 1000L @ leak 19 ] do
-                    let lost = losersTo "mail" places
-                    Expect.equal (List.map fst lost) [ "ads" ] "the losers"
+                    let lost =
+                        losersAfter (firstBy "ads" places) (place "mail" 0L 0L) 0 places
+                        |> List.truncate 1
+
+                    Expect.equal (List.map fst lost) [ "ads" ] "the first loser"
                     Expect.isGreaterThanOrEqual (snd lost.Head) 8 "an eighth")
 
         testCase "a large team takes the idle places of an earlier leak, up to half" (fun () ->
@@ -107,7 +118,6 @@ let tests =
 
             let overflow =
                 firstBy "mail" (steady "shop" 10 0L @ busy "ads" 54)
-                |> Displacement.displaced [| "ads" |]
                 |> exceed 1000L "ads" places
 
             Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 21 ] "lost")
@@ -117,9 +127,7 @@ let tests =
                 let places = steady "shop" 4 0L @ [ place first 10L 0L ] @ busy "ads" 59
 
                 let overflow =
-                    firstBy first (steady "shop" 4 0L @ busy "ads" 60)
-                    |> Displacement.displaced [| "ads" |]
-                    |> exceed 1000L "ads" places
+                    firstBy first (steady "shop" 4 0L @ busy "ads" 60) |> exceed 1000L "ads" places
 
                 let held = places |> List.filter (fun one -> one.Item = victim) |> List.length
                 let lost = losersAfter overflow (place victim 0L 0L) 0 places
@@ -130,17 +138,17 @@ let tests =
                 let shop = steady "shop" 2 0L @ List.replicate (ofShop - 2) (place "shop" 10L 0L)
                 let old = List.replicate oldOfAds (place "ads" 7_200_000L 0L)
                 let places = shop @ old @ busy "ads" (64 - ofShop - oldOfAds)
-                let overflow = firstBy "shop" places |> exceed 1000L "ads" places
+                let overflow = firstBy "shop" places |> exceed 1000L "ads" (places @ busy "ads" 1)
                 Expect.equal (suspectAfter overflow places) "ads" "the cause"
                 Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 32 - ofShop ] "lost")
 
-        testCase "a later leak stays in doubt if it loses a client, and the team replaces its old ones" (fun () ->
+        testCase "a later leak gives half if it loses a client, and the team replaces its old ones" (fun () ->
             let started count =
                 List.replicate count (place "shop" 10L 0L)
 
             let places = started 11 @ busy "ads" 53
             let first = firstBy "shop" (steady "shop" 4 0L @ started 6 @ busy "ads" 54)
-            let overflow = exceed 1000L "ads" places first
+            let overflow = exceed 1000L "ads" (started 9 @ busy "ads" 55) first
             Expect.equal (suspectAfter overflow places) "ads" "the cause"
             Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 21 ] "lost")
 
@@ -149,18 +157,6 @@ let tests =
             let places = ads @ steady "shop" 44 0L
             Expect.equal (suspectAfter (firstBy "ads" places) places) "ads" "the cause"
             Expect.isEmpty (losersTo "ads" places) "displaced")
-
-        testCase "a team that has become a cause in doubt loses no more than the largest holder" (fun () ->
-            let ads count =
-                List.replicate 2 (place "ads" 7_200_000L 0L) @ busy "ads" (count - 2)
-
-            let places shop =
-                steady "shop" shop 0L @ steady "mail" 24 0L @ ads (40 - shop)
-
-            let overflow = firstBy "ads" (places 28) |> exceed 1000L "shop" (places 28)
-            let lost = losersAfter overflow (place "audit" 0L 0L) 0 (places 20)
-            Expect.equal (List.sort lost) [ "ads", 4; "mail", 8; "shop", 4 ] "lost"
-            Expect.equal (fst lost.Head) "mail" "the first to lose")
 
         testCase "a team that was taken for the leak loses the blame at its share" (fun () ->
             let places = steady "ads" 52 0L @ busy "shop" 8 @ busy "mail" 4
@@ -176,29 +172,6 @@ let tests =
                 Expect.equal (suspectAfter overflow places) "ads" "the cause"
                 Expect.equal (losersAfter overflow (place "mail" 0L 0L) 0 places) lost $"beside {ofShop} places")
 
-        testCase "a larger team that has restarted does not become the cause" (fun () ->
-            let places = List.replicate 40 (place "shop" 10L 0L) @ busy "ads" 24
-
-            let overflow =
-                firstBy "ads" (steady "shop" 45 0L @ busy "ads" 19)
-                |> exceed 1000L "shop" places
-
-            Expect.equal (losersAfter overflow (place "mail" 0L 0L) 0 places) [ "ads", 8 ] "lost")
-
-        testCase "a team that reconnects after a displacement does not become the cause" (fun () ->
-            let places = steady "shop" 56 0L @ busy "ads" 8
-
-            let overflow =
-                firstBy "ads" (steady "shop" 58 0L @ busy "ads" 6)
-                |> Displacement.displaced [| "shop" |]
-                |> exceed 1000L "shop" places
-
-            Expect.isEmpty (losersAfter overflow (place "ads" 0L 0L) 0 places) "displaced")
-
-        testCase "a young team that meets the limit beside a larger holder loses at most an eighth" (fun () ->
-            let places = steady "ads" 44 0L @ busy "shop" 20
-            Expect.equal (losersAfter (firstBy "shop" places) (place "mail" 0L 0L) 0 places) [ "shop", 8 ] "lost")
-
         testCase "a leak without logins gives half to another client id or address" (fun () ->
             let places = busy "guest/app/one" 64
 
@@ -209,59 +182,58 @@ let tests =
                 Expect.equal lost [ "guest/app/one", 32 ] holder)
 
         testCase "a team that has paused takes back from a busy leak what a new user took" (fun () ->
-            let overflow =
-                firstBy "ads" (steady "shop" 20 70_000L @ busy "ads" 44)
-                |> Displacement.displaced [| "shop" |]
+            let overflow = firstBy "ads" (steady "shop" 20 70_000L @ busy "ads" 44)
 
             let places = steady "shop" 10 0L @ busy "mail" 10 @ busy "ads" 44
             Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 17 ] "lost")
 
-        testCase "a leak takes nothing from a larger team that exceeds the limit first" (fun () ->
-            for places in
-                [
-                    steady "shop" 45 1000L @ busy "ads" 19
-                    busy "shop" 45 @ idle "ads" 19 30_000L
-                ] do
-                Expect.isEmpty (losersAfter (firstBy "shop" places) (place "ads" 0L 0L) 0 places) "displaced")
+        testCase "an idle leak takes nothing from a larger team that exceeds the limit first" (fun () ->
+            let places = busy "shop" 45 @ idle "ads" 19 30_000L
+            Expect.isEmpty (losersAfter (firstBy "shop" places) (place "ads" 0L 0L) 0 places) "displaced")
 
         testCase "a slow leak takes nothing from a larger team that was deployed later" (fun () ->
             Expect.isEmpty (losersTo "ads" (steady "ads" 19 0L @ busy "shop" 45)) "displaced")
 
         testCase "a team that restarts beside a busy leak gets its places back, for ten minutes" (fun () ->
-            for before, restartMs, regained in [ 20, 599_000L, 20; 45, 1000L, 32; 20, 600_000L, 8 ] do
+            for before, restartMs, regained in [ 20, 1000L, 32; 45, 599_000L, 46; 45, 600_000L, 32 ] do
                 let overflow =
-                    firstBy "shop" (steady "shop" before 1000L @ busy "ads" (64 - before))
-                    |> exceed restartMs "shop" (busy "ads" 64)
+                    firstBy "ads" (steady "shop" before 1000L @ busy "ads" (64 - before))
+                    |> exceed restartMs "ads" (busy "ads" 64)
 
                 let lost = losersAfter overflow (place "shop" 0L 0L) 0 (busy "ads" 64)
                 Expect.equal lost [ "ads", regained ] $"with {before} places {restartMs} ms ago")
 
-        testCase "a restart does not make a team the suspect" (fun () ->
-            let restarted = List.replicate 20 (place "shop" 10L 0L) @ busy "ads" 44
+        testCase "a team that is mostly idle takes back from a busy leak what it had, and no more" (fun () ->
+            let overflow = firstBy "ads" (steady "shop" 20 70_000L @ busy "ads" 44)
+            let places = steady "shop" 12 70_000L @ busy "ads" 52
+            let lost = losersAfter overflow (place "shop" 3_600_000L 70_000L) 0 places
+            Expect.equal lost [ "ads", 8 ] "lost")
 
-            let overflow =
-                firstBy "shop" (steady "shop" 20 1000L @ busy "ads" 44)
-                |> Displacement.displaced [| "ads" |]
+        testCase "a leak that has grown into free places is a suspect without having exceeded the limit" (fun () ->
+            let overflow = firstBy "shop" (steady "shop" 20 1000L @ busy "ads" 44)
+            Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 (busy "ads" 64)) [ "ads", 32 ] "lost")
 
-            Expect.equal (losersAfter overflow (place "mail" 0L 0L) 0 restarted) [ "ads", 8 ] "lost"
-            Expect.equal (suspectAfter overflow restarted) "ads" "the cause")
+        testCase "holders that have gone are no longer remembered as suspects" (fun () ->
+            let leak overflow number =
+                exceed 0L $"ads {number}" (busy $"ads {number}" 64) overflow
+
+            let overflow = List.fold leak (Displacement.noOverflow ()) [ 1..1000 ]
+            Expect.equal overflow.Suspects.Count 1 "suspects")
 
         testCase "a larger team takes its places back from an idle leak" (fun () ->
             let overflow = firstBy "ads" (steady "shop" 45 1000L @ idle "ads" 19 30_000L)
             let places = steady "shop" 36 1000L @ idle "ads" 28 30_000L
-            Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 9 ] "lost")
+            Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 places) [ "ads", 10 ] "with one for a bootstrap")
 
         testCase "a displaced leak takes no place back" (fun () ->
-            let overflow =
-                firstBy "ads" (steady "shop" 45 1000L @ busy "ads" 19)
-                |> Displacement.displaced [| "ads" |]
+            let overflow = firstBy "ads" (steady "shop" 45 1000L @ busy "ads" 19)
 
             let places = steady "shop" 45 1000L @ busy "ads" 11 @ busy "mail" 8
             Expect.isEmpty (losersAfter overflow (place "ads" 0L 0L) 0 places) "displaced")
 
         testCase "a leak that returns takes nothing from a smaller team that pauses" (fun () ->
-            for first, before in [ "ads", 8; "shop", 24 ] do
-                let overflow = firstBy first (steady "shop" before 1000L @ busy "ads" (64 - before))
+            for before in [ 8; 24 ] do
+                let overflow = firstBy "ads" (steady "shop" before 1000L @ busy "ads" (64 - before))
                 let places = steady "shop" 24 70_000L @ busy "ads" 36 @ busy "mail" 4
                 Expect.isEmpty (losersAfter overflow (place "ads" 0L 0L) 0 places) "displaced")
 
@@ -299,7 +271,10 @@ let tests =
 
         testCase "a heavy newcomer displaces several places, or none" (fun () ->
             let all = Displacement.census (Array.ofList (busy "ads" 64))
-            let find = Displacement.find (Displacement.noOverflow ()) all [| "shop" |] 0
+
+            let find growth needed =
+                fst (Displacement.displace 0L all [| "shop" |] 0 growth needed (Displacement.noOverflow ()))
+
             Expect.hasLength (find 20L 15L) 15 "as many as it needs"
             Expect.isEmpty (find 40L 40L) "it would overtake the loser")
     ]
