@@ -38,8 +38,8 @@ type Holding<'Item> = {
 type Overflow = {
     /// The weights of the holders when the limit was first exceeded, but at least their share.
     Claims: Map<string, int64>
-    /// The large holders that have asked for more than they had or could get, as a leak does.
-    Suspects: Set<string>
+    /// The holders that have asked for more than they had or could get, as a leak does.
+    Asking: Set<string>
     /// The last time at which a newcomer exceeded the limit.
     ExceededAtMs: int64
 }
@@ -99,7 +99,7 @@ module Displacement =
     ]
 
     /// The state before a limit is reached.
-    let noOverflow () = { Claims = Map.empty; Suspects = Set.empty; ExceededAtMs = 0L }
+    let noOverflow () = { Claims = Map.empty; Asking = Set.empty; ExceededAtMs = 0L }
 
     /// Forgets an overflow once no newcomer has exceeded the limit for ten minutes.
     let recent (nowMs: int64) (overflow: Overflow) =
@@ -128,8 +128,34 @@ module Displacement =
 
     let private isSuspect (overflow: Overflow) share (one: Holding<'Item>) =
         one.Weight >= share
-        && (overflow.Suspects.Contains one.HolderPath
+        && (overflow.Asking.Contains one.HolderPath
             || hasOutgrown overflow one.HolderPath one.Weight)
+
+    /// Continues an overflow, or begins one. A holder stops asking, and claims no more than it has, if it has become
+    /// small, or if more than a share was admitted since the limit was last exceeded.
+    let private resume nowMs (all: Holding<'Item>) (names: string[]) (before: Overflow) =
+        let share = shareOf all
+        let large = Map [ for one in largeWithin share all -> one.HolderPath, one.Weight ]
+        let isAdmitted one = one.AgeMs < nowMs - before.ExceededAtMs
+
+        let admitted =
+            all.Places
+            |> Array.sumBy (fun one -> if isAdmitted one then one.PlaceWeight else 0L)
+
+        let asking, ended =
+            before.Asking
+            |> Set.partition (fun path -> admitted <= share && large.ContainsKey path)
+
+        let lower claims path =
+            Map.change path (Option.map (min (defaultArg (large.TryFind path) share))) claims
+
+        let claims =
+            if before.Claims.IsEmpty then
+                claimsOf share all names
+            else
+                Set.fold lower before.Claims ended
+
+        { Claims = claims; Asking = asking; ExceededAtMs = nowMs }
 
     /// Finds the part of a holding that most likely leaks: a large one whose places are mostly idle, or else the
     /// largest suspect. The largest part may be healthy, so its size counts only at last.
@@ -205,7 +231,8 @@ module Displacement =
 
         let ofSuspect () =
             match suspects with
-            | [| only |] when isTrusted -> takeAny (if isReturning && quiet.IsNone then share else ahead) only
+            | [| only |] when isTrusted && overflow.Asking.Contains only.HolderPath ->
+                takeAny (if isReturning && quiet.IsNone then share else ahead) only
             | _ -> None
 
         // Only a sole suspect is held back. Of two, either may be the leak, so all holders are evened out.
@@ -222,12 +249,7 @@ module Displacement =
     /// `sharedNames`, which the loser must share.
     let displace nowMs (all: Holding<'Item>) (names: string[]) (sharedNames: int) growth needed (before: Overflow) =
         let share = shareOf all
-
-        let overflow =
-            if before.Claims.IsEmpty then
-                { before with Claims = claimsOf share all names }
-            else
-                before
+        let overflow = resume nowMs all names before
 
         // Also returns the paths at which the newcomer asks for more than it had or gets.
         let rec search depth (holding: Holding<'Item>) : 'Item[] * string list =
@@ -250,8 +272,4 @@ module Displacement =
 
         let items, paths = search 0 all
 
-        let suspects =
-            largeWithin share all
-            |> List.filter (fun one -> isSuspect overflow share one || List.contains one.HolderPath paths)
-
-        items, { overflow with Suspects = Set [ for one in suspects -> one.HolderPath ]; ExceededAtMs = nowMs }
+        items, { overflow with Asking = overflow.Asking + Set paths }

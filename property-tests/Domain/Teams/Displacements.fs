@@ -209,16 +209,12 @@ let tests =
             let lost = losersAfter overflow (place "shop" 3_600_000L 70_000L) 0 places
             Expect.equal lost [ "ads", 8 ] "lost")
 
-        testCase "a leak that has grown into free places is a suspect without having exceeded the limit" (fun () ->
-            let overflow = firstBy "shop" (steady "shop" 20 1000L @ busy "ads" 44)
-            Expect.equal (losersAfter overflow (place "shop" 0L 0L) 0 (busy "ads" 64)) [ "ads", 32 ] "lost")
-
         testCase "holders that have gone are no longer remembered as suspects" (fun () ->
             let leak overflow number =
                 exceed 0L $"ads {number}" (busy $"ads {number}" 64) overflow
 
             let overflow = List.fold leak (Displacement.noOverflow ()) [ 1..1000 ]
-            Expect.equal overflow.Suspects.Count 1 "suspects")
+            Expect.equal overflow.Asking.Count 1 "remembered holders")
 
         testCase "a larger team takes its places back from an idle leak" (fun () ->
             let overflow = firstBy "ads" (steady "shop" 45 1000L @ idle "ads" 19 30_000L)

@@ -98,8 +98,8 @@ let private restart team clients = [ team, 0; team, clients ]
 let private rollingRestart team clients =
     List.replicate (clients / 2) [ team, clients - 2; team, clients ] |> List.concat
 
-/// Three teams that fit the limit start, stop and restart. The leak keeps growing, and may or may not reach the limit
-/// before them.
+/// Three teams that fit the limit start, stop, restart and have bursts. The leak keeps growing, also after a restart,
+/// and may or may not reach the limit before them.
 let private randomStory (seed: int) =
     let random, running = Random seed, HashSet<string>()
     let total = random.Next(20, 61)
@@ -110,6 +110,9 @@ let private randomStory (seed: int) =
     let first =
         teams |> Array.filter (fun (team, _) -> random.Next 3 > 0 && running.Add team)
 
+
+    // A leak that restarts before it was ever rejected looks like a returning team, so no story has both.
+    let hasBursts = random.Next 2 = 0
     let leaked = ref (max 1 (limit - Array.sumBy snd first + random.Next(-24, 40)))
 
     [
@@ -119,10 +122,14 @@ let private randomStory (seed: int) =
         for _ in 1..4 do
             let team, clients = teams[random.Next 3]
 
-            match running.Add team, random.Next 3 with
+            match running.Add team, random.Next 5 with
             | true, _ -> team, clients
             | _, 0 when running.Remove team -> team, 0
             | _, 1 -> yield! restart team clients
+            | _, (2 | 3) when hasBursts -> yield! [ team, limit; team, clients ]
+            | _, (2 | 3) ->
+                leaked.Value <- random.Next(1, leaked.Value + 1)
+                yield! restart leak leaked.Value
             | _ -> yield! rollingRestart team clients
 
             leaked.Value <- leaked.Value + random.Next(2, 8)
@@ -132,23 +139,34 @@ let private randomStory (seed: int) =
 let private neverWorse isIdle seed =
     let steps = randomStory seed
 
-    for (holder, _), baseline, actual in List.zip3 steps (run evenOut seed steps) (run (displacement isIdle) seed steps) do
-        // Until a leak grows again, it cannot be told from a healthy team.
-        if holder = leak then
+    for (holder, clients), baseline, actual in
+        List.zip3 steps (run evenOut seed steps) (run (displacement isIdle) seed steps) do
+        // A leak cannot be told from a healthy team until it grows again, or from a small one within its share.
+        if holder = leak && clients > limit / 8 + 1 then
             for KeyValue(team, connections) in baseline.Remove leak do
                 // Equal holders share an odd place by chance.
                 if actual[team] < connections - 1 then
                     failtest $"{team} has {actual[team]} connections instead of {connections} in %A{steps}"
 
 let private stories = [
+    "the leak grows into the places of a team that restarts",
+    [ leak, 44; "shop", 21; "shop", 0; leak, 64; "shop", 28 ],
+    [ "shop", 28 ]
+
+    "the leak is restarted after a team has met the limit", [ leak, 46; "shop", 28 ] @ restart leak 44, [ "shop", 28 ]
+
+    "a team has a burst before the leak, and a new user comes",
+    [ "shop", 68; "shop", 24; leak, 38; "mail", 8 ],
+    [ "shop", 24; "mail", 8 ]
+
     "a smaller team restarts", [ "shop", 36; "mail", 18; leak, 30 ] @ restart "mail" 18, [ "shop", 36; "mail", 18 ]
 
     "a short job runs, and a smaller team restarts",
-    [ "shop", 32; "mail", 18; leak, 30; "audit", 4; "audit", 0 ] @ restart "mail" 18,
+    [ "shop", 32; "mail", 18; leak, 80; "audit", 4; "audit", 0 ] @ restart "mail" 18,
     [ "shop", 32; "mail", 18 ]
 
     "a larger team restarts, and a new user comes",
-    [ "shop", 45; leak, 40 ] @ restart "shop" 45 @ [ "mail", 8 ],
+    [ "shop", 45; leak, 80 ] @ restart "shop" 45 @ [ "mail", 8 ],
     [ "shop", 45; "mail", 8 ]
 
     "a larger team restarts its clients in turn", [ "shop", 45; leak, 40 ] @ rollingRestart "shop" 45, [ "shop", 45 ]
