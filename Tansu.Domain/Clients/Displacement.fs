@@ -131,29 +131,34 @@ module Displacement =
         && (overflow.Asking.Contains one.HolderPath
             || hasOutgrown overflow one.HolderPath one.Weight)
 
-    /// Continues an overflow, or begins one. A holder stops asking, and claims no more than it has, if it has become
-    /// small, or if more than a share was admitted since the limit was last exceeded.
+    /// Continues an overflow, or begins one. A holder that has become small stops asking, and claims no more than it
+    /// has. All do so if more than a share was free meanwhile, unless a suspect has filled it and asks again.
     let private resume nowMs (all: Holding<'Item>) (names: string[]) (before: Overflow) =
         let share = shareOf all
         let large = Map [ for one in largeWithin share all -> one.HolderPath, one.Weight ]
-        let isAdmitted one = one.AgeMs < nowMs - before.ExceededAtMs
 
         let admitted =
-            all.Places
-            |> Array.sumBy (fun one -> if isAdmitted one then one.PlaceWeight else 0L)
+            all.Places |> Array.filter (fun one -> one.AgeMs < nowMs - before.ExceededAtMs)
 
-        let asking, ended =
-            before.Asking
-            |> Set.partition (fun path -> admitted <= share && large.ContainsKey path)
+        let lower path had =
+            min had (defaultArg (large.TryFind path) share)
 
-        let lower claims path =
-            Map.change path (Option.map (min (defaultArg (large.TryFind path) share))) claims
+        let asksAgain path =
+            before.Asking.Contains path
+            && large.TryFind path |> Option.exists (hasOutgrown before path)
 
-        let claims =
+        let isResolved =
+            Array.sumBy _.PlaceWeight admitted > share
+            && not (Array.scan pathOf "" names |> Array.exists asksAgain)
+
+        let claims, asking =
             if before.Claims.IsEmpty then
-                claimsOf share all names
+                claimsOf share all names, Set.empty
+            elif isResolved then
+                Map.map lower before.Claims, Set.empty
             else
-                Set.fold lower before.Claims ended
+                let asking, ended = Set.partition large.ContainsKey before.Asking
+                Set.foldBack (fun path -> Map.change path (Option.map (lower path))) ended before.Claims, asking
 
         { Claims = claims; Asking = asking; ExceededAtMs = nowMs }
 

@@ -111,8 +111,6 @@ let private randomStory (seed: int) =
         teams |> Array.filter (fun (team, _) -> random.Next 3 > 0 && running.Add team)
 
 
-    // A leak that restarts before it was ever rejected looks like a returning team, so no story has both.
-    let hasBursts = random.Next 2 = 0
     let leaked = ref (max 1 (limit - Array.sumBy snd first + random.Next(-24, 40)))
 
     [
@@ -126,8 +124,8 @@ let private randomStory (seed: int) =
             | true, _ -> team, clients
             | _, 0 when running.Remove team -> team, 0
             | _, 1 -> yield! restart team clients
-            | _, (2 | 3) when hasBursts -> yield! [ team, limit; team, clients ]
-            | _, (2 | 3) ->
+            | _, 2 -> yield! [ team, limit; team, clients ]
+            | _, 3 ->
                 leaked.Value <- random.Next(1, leaked.Value + 1)
                 yield! restart leak leaked.Value
             | _ -> yield! rollingRestart team clients
@@ -149,6 +147,10 @@ let private neverWorse isIdle seed =
                     failtest $"{team} has {actual[team]} connections instead of {connections} in %A{steps}"
 
 let private stories = [
+    "the leak is restarted after a team with over half of the limit has met it",
+    [ leak, 56; "shop", 44 ] @ restart leak 54,
+    [ "shop", 32 ]
+
     "the leak grows into the places of a team that restarts",
     [ leak, 44; "shop", 21; "shop", 0; leak, 64; "shop", 28 ],
     [ "shop", 28 ]
@@ -159,7 +161,7 @@ let private stories = [
     [ "shop", 68; "shop", 24; leak, 38; "mail", 8 ],
     [ "shop", 24; "mail", 8 ]
 
-    "a smaller team restarts", [ "shop", 36; "mail", 18; leak, 30 ] @ restart "mail" 18, [ "shop", 36; "mail", 18 ]
+    "a smaller team restarts", [ "shop", 36; "mail", 18; leak, 80 ] @ restart "mail" 18, [ "shop", 36; "mail", 18 ]
 
     "a short job runs, and a smaller team restarts",
     [ "shop", 32; "mail", 18; leak, 80; "audit", 4; "audit", 0 ] @ restart "mail" 18,
