@@ -37,6 +37,8 @@ type Holding<'Item> = {
 /// The history of a limit since it was reached. Holders are known by their paths.
 type Overflow = {
     /// The weights of the holders when the limit was first exceeded, but at least their share.
+    FirstWeights: Map<string, int64>
+    /// The weights to which holders may return. They fall, since a restarted leak looks like a returning team.
     Claims: Map<string, int64>
     /// The holders that have asked for more than they had or could get, as a leak does.
     Asking: Set<string>
@@ -52,6 +54,9 @@ module Displacement =
 
     /// A client that has just started may be silent this long before its next record.
     let private graceMs = 5_000L
+
+    /// Newcomers share a census, so ages may be outdated by up to this time.
+    let private staleMs = 200L
 
     /// A team's restart may take this long.
     let private restartMs = 600_000L
@@ -99,7 +104,7 @@ module Displacement =
     ]
 
     /// The state before a limit is reached.
-    let noOverflow () = { Claims = Map.empty; Asking = Set.empty; ExceededAtMs = 0L }
+    let noOverflow () = { FirstWeights = Map.empty; Claims = Map.empty; Asking = Set.empty; ExceededAtMs = 0L }
 
     /// Forgets an overflow once no newcomer has exceeded the limit for ten minutes.
     let recent (nowMs: int64) (overflow: Overflow) =
@@ -108,8 +113,8 @@ module Displacement =
         else
             noOverflow ()
 
-    /// The claims of the present holders and of a newcomer with these names. Small holders' parts need none.
-    let private claimsOf share (all: Holding<'Item>) (names: string[]) =
+    /// The weights of the present holders and of a newcomer with these names. Small holders' parts need none.
+    let private weightsOf share (all: Holding<'Item>) (names: string[]) =
         Map [
             for path in Array.scan pathOf "" names do
                 path, share
@@ -119,8 +124,8 @@ module Displacement =
                     one.HolderPath, max share one.Weight
         ]
 
-    let private claimOf (overflow: Overflow) (one: Holding<'Item>) =
-        defaultArg (overflow.Claims.TryFind one.HolderPath) 0L
+    let private firstWeightOf (overflow: Overflow) (one: Holding<'Item>) =
+        defaultArg (overflow.FirstWeights.TryFind one.HolderPath) 0L
 
     /// Whether a holder has more than it had. One more place does not count, since a client's bootstrap needs it.
     let private hasOutgrown (overflow: Overflow) path weight =
@@ -132,35 +137,30 @@ module Displacement =
             || hasOutgrown overflow one.HolderPath one.Weight)
 
     /// Continues an overflow, or begins one. A holder that has become small stops asking, and claims no more than it
-    /// has. All do so if more than a share was free meanwhile, unless a suspect has filled it and asks again.
+    /// has. All holders do so if more than a share was admitted since the limit was last exceeded.
     let private resume nowMs (all: Holding<'Item>) (names: string[]) (before: Overflow) =
         let share = shareOf all
         let large = Map [ for one in largeWithin share all -> one.HolderPath, one.Weight ]
 
         let admitted =
-            all.Places |> Array.filter (fun one -> one.AgeMs < nowMs - before.ExceededAtMs)
+            all.Places
+            |> Array.filter (fun one -> one.AgeMs + staleMs < nowMs - before.ExceededAtMs)
 
         let lower path had =
             min had (defaultArg (large.TryFind path) share)
 
-        let asksAgain path =
-            before.Asking.Contains path
-            && large.TryFind path |> Option.exists (hasOutgrown before path)
+        if before.Claims.IsEmpty then
+            let weights = weightsOf share all names
+            { before with FirstWeights = weights; Claims = weights }
+        elif Array.sumBy _.PlaceWeight admitted > share then
+            { before with Claims = Map.map lower before.Claims; Asking = Set.empty }
+        else
+            let asking, ended = Set.partition large.ContainsKey before.Asking
 
-        let isResolved =
-            Array.sumBy _.PlaceWeight admitted > share
-            && not (Array.scan pathOf "" names |> Array.exists asksAgain)
+            let claims =
+                Set.foldBack (fun path -> Map.change path (Option.map (lower path))) ended before.Claims
 
-        let claims, asking =
-            if before.Claims.IsEmpty then
-                claimsOf share all names, Set.empty
-            elif isResolved then
-                Map.map lower before.Claims, Set.empty
-            else
-                let asking, ended = Set.partition large.ContainsKey before.Asking
-                Set.foldBack (fun path -> Map.change path (Option.map (lower path))) ended before.Claims, asking
-
-        { Claims = claims; Asking = asking; ExceededAtMs = nowMs }
+            { before with Claims = claims; Asking = asking }
 
     /// Finds the part of a holding that most likely leaks: a large one whose places are mostly idle, or else the
     /// largest suspect. The largest part may be healthy, so its size counts only at last.
@@ -170,7 +170,7 @@ module Displacement =
         match parts |> Array.filter (fun one -> one.Weight > share && isMostlyIdle one) with
         | [||] ->
             parts
-            |> Array.maxBy (fun one -> isSuspect overflow share one, one.Weight, claimOf overflow one)
+            |> Array.maxBy (fun one -> isSuspect overflow share one, one.Weight, firstWeightOf overflow one)
         | idle -> idle |> Array.maxBy _.IdleWeight
 
     /// Takes the longest idle places and then the newest, until they free enough without exceeding what may be lost.
@@ -217,7 +217,7 @@ module Displacement =
 
             let kept =
                 if isReturning then
-                    min ahead (max share (claimOf overflow victim))
+                    min ahead (max share (firstWeightOf overflow victim))
                 else
                     ahead
 
@@ -227,7 +227,7 @@ module Displacement =
         // A mostly idle holder may be the leak, and at most gets back from a suspect what it had.
         let takeAny kept (victim: Holding<'Item>) =
             let isOwed one =
-                isTrusted && weight < claimOf overflow one && isSuspect overflow share victim
+                weight < firstWeightOf overflow one && isSuspect overflow share victim
 
             if Option.forall isOwed quiet then
                 take needed (victim.Weight - kept) (fun _ -> true) victim
@@ -277,4 +277,4 @@ module Displacement =
 
         let items, paths = search 0 all
 
-        items, { overflow with Asking = overflow.Asking + Set paths }
+        items, { overflow with Asking = overflow.Asking + Set paths; ExceededAtMs = nowMs }

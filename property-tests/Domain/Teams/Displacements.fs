@@ -194,14 +194,20 @@ let tests =
         testCase "a slow leak takes nothing from a larger team that was deployed later" (fun () ->
             Expect.isEmpty (losersTo "ads" (steady "ads" 19 0L @ busy "shop" 45)) "displaced")
 
-        testCase "a team that restarts beside a busy leak gets its places back, for ten minutes" (fun () ->
-            for before, restartMs, regained in [ 20, 1000L, 32; 45, 599_000L, 46; 45, 600_000L, 32 ] do
+        testCase "a team that restarts beside a busy leak gets its places back, or half after a pause" (fun () ->
+            for before, restartMs, regained in [ 20, 1000L, 32; 45, 1000L, 46; 45, 599_000L, 32; 45, 600_000L, 32 ] do
                 let overflow =
                     firstBy "ads" (steady "shop" before 1000L @ busy "ads" (64 - before))
                     |> exceed restartMs "ads" (busy "ads" 64)
 
                 let lost = losersAfter overflow (place "shop" 0L 0L) 0 (busy "ads" 64)
                 Expect.equal lost [ "ads", regained ] $"with {before} places {restartMs} ms ago")
+
+        testCase "a team that is mostly idle gets its places back if it restarts slowly" (fun () ->
+            let first = firstBy "ads" (steady "shop" 24 70_000L @ busy "ads" 40)
+            let places = idle "shop" 14 10_000L @ steady "ads" 50 0L
+            let overflow = exceed 60_000L "shop" places first |> exceed 60_000L "ads" places
+            Expect.equal (losersAfter overflow (place "shop" 10_000L 10_000L) 0 places) [ "ads", 10 ] "lost")
 
         testCase "a team that is mostly idle takes back from a busy leak what it had, and no more" (fun () ->
             let overflow = firstBy "ads" (steady "shop" 20 70_000L @ busy "ads" 44)

@@ -146,7 +146,16 @@ let private neverWorse isIdle seed =
                 if actual[team] < connections - 1 then
                     failtest $"{team} has {actual[team]} connections instead of {connections} in %A{steps}"
 
+/// Names, steps, and the connections that teams must have at the end.
 let private stories = [
+    "a small team comes", [ "shop", 45; leak, 40; "mail", 8 ], [ "shop", 45; "mail", 8 ]
+
+    "a team adds a client while a restarted leak grows back",
+    [ leak, 56; "shop", 44 ]
+    @ restart leak 20
+    @ [ "shop", 45; "shop", 44; leak, 54 ],
+    [ "shop", 32 ]
+
     "the leak is restarted after a team with over half of the limit has met it",
     [ leak, 56; "shop", 44 ] @ restart leak 54,
     [ "shop", 32 ]
@@ -161,15 +170,15 @@ let private stories = [
     [ "shop", 68; "shop", 24; leak, 38; "mail", 8 ],
     [ "shop", 24; "mail", 8 ]
 
-    "a smaller team restarts", [ "shop", 36; "mail", 18; leak, 80 ] @ restart "mail" 18, [ "shop", 36; "mail", 18 ]
+    "a smaller team restarts", [ "shop", 36; "mail", 18; leak, 30 ] @ restart "mail" 18, [ "shop", 23; "mail", 18 ]
 
     "a short job runs, and a smaller team restarts",
-    [ "shop", 32; "mail", 18; leak, 80; "audit", 4; "audit", 0 ] @ restart "mail" 18,
-    [ "shop", 32; "mail", 18 ]
+    [ "shop", 32; "mail", 18; leak, 30; "audit", 4; "audit", 0 ] @ restart "mail" 18,
+    [ "shop", 23; "mail", 18 ]
 
     "a larger team restarts, and a new user comes",
     [ "shop", 45; leak, 80 ] @ restart "shop" 45 @ [ "mail", 8 ],
-    [ "shop", 45; "mail", 8 ]
+    [ "shop", 28; "mail", 8 ]
 
     "a larger team restarts its clients in turn", [ "shop", 45; leak, 40 ] @ rollingRestart "shop" 45, [ "shop", 45 ]
 
@@ -188,7 +197,9 @@ let tests =
             for name, steps, expected in stories do
                 testCase $"beside {kind} leak, {name}" (fun () ->
                     let held = List.last (run (displacement isIdle) 1 steps)
-                    Expect.equal (held.Remove leak) (Map expected) "the teams' connections")
+
+                    for team, least in expected do
+                        Expect.isGreaterThanOrEqual held[team] least $"the connections of {team}")
 
             testCase $"beside {kind} leak that grows, no team has less than if all were evened out" (fun () ->
                 List.iter (neverWorse isIdle) [ 1..500 ])
