@@ -167,7 +167,16 @@ module Displacement =
     let suspect overflow (all: Holding<'Item>) (holding: Holding<'Item>) =
         let share, parts = shareOf all, holding.Parts.Value
 
-        match parts |> Array.filter (fun one -> one.Weight > share && isMostlyIdle one) with
+        // A team with little traffic is idle too, but does not grow.
+        let seemsToLeak one =
+            one.Weight > firstWeightOf overflow one
+            || parts
+               |> Array.forall (fun other -> other.Weight <= one.Weight || not (isSuspect overflow share other))
+
+        match
+            parts
+            |> Array.filter (fun one -> one.Weight > share && isMostlyIdle one && seemsToLeak one)
+        with
         | [||] ->
             parts
             |> Array.maxBy (fun one -> isSuspect overflow share one, one.Weight, firstWeightOf overflow one)
@@ -224,10 +233,12 @@ module Displacement =
             let spare = min (victim.Weight - kept) (victim.IdleWeight - idleWeight - growth)
             victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)
 
-        // A mostly idle holder may be the leak, and at most gets back from a suspect what it had.
+        // A mostly idle holder may be the leak, and at most gets back what it had. Until it is a suspect itself, it
+        // takes only from one, or three holders could displace each other in a circle.
         let takeAny kept (victim: Holding<'Item>) =
             let isOwed one =
-                weight < firstWeightOf overflow one && isSuspect overflow share victim
+                weight < firstWeightOf overflow one
+                && (not isTrusted || isSuspect overflow share victim)
 
             if Option.forall isOwed quiet then
                 take needed (victim.Weight - kept) (fun _ -> true) victim

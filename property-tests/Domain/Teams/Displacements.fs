@@ -209,6 +209,17 @@ let tests =
             let overflow = exceed 60_000L "shop" places first |> exceed 60_000L "ads" places
             Expect.equal (losersAfter overflow (place "shop" 10_000L 10_000L) 0 places) [ "ads", 10 ] "lost")
 
+        testCase "a team that is mostly idle gets its places back if the leak is not the largest holder" (fun () ->
+            let places mail =
+                steady "shop" 34 0L @ idle "mail" mail 10_000L @ steady "ads" (30 - mail) 0L
+
+            let overflow = firstBy "ads" (places 18) |> exceed 60_000L "mail" (places 10)
+            let lost = losersAfter overflow (place "mail" 10_000L 10_000L) 0 (places 10)
+            Expect.equal (List.sumBy snd lost) 8 "regained")
+
+        testCase "a team with little traffic is not blamed for a larger busy leak" (fun () ->
+            Expect.equal (suspectOf (steady "shop" 24 70_000L @ busy "ads" 40)) "ads" "the cause")
+
         testCase "a team that is mostly idle takes back from a busy leak what it had, and no more" (fun () ->
             let overflow = firstBy "ads" (steady "shop" 20 70_000L @ busy "ads" 44)
             let places = steady "shop" 12 70_000L @ busy "ads" 52
