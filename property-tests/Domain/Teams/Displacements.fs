@@ -81,13 +81,12 @@ let tests =
                     Expect.equal (suspectOf places) "ads" "the cause")
 
             testCase $"a small team gets in beside a leak of {name}, at the cost of the leak" (fun () ->
-                for places in [ leak 64; steady "shop" 45 1000L @ leak 19 ] do
-                    let lost =
-                        losersAfter (firstBy "ads" places) (place "mail" 0L 0L) 0 places
-                        |> List.truncate 1
+                let losersOf places =
+                    losersAfter (firstBy "ads" places) (place "mail" 0L 0L) 0 places
 
-                    Expect.equal (List.map fst lost) [ "ads" ] "the first loser"
-                    Expect.isGreaterThanOrEqual (snd lost.Head) 8 "an eighth")
+                Expect.equal (losersOf (leak 64)) [ "ads", 32 ] "of the leak alone"
+                let lost = losersOf (steady "shop" 45 1000L @ leak 19)
+                Expect.equal lost [ "ads", 9; "shop", 18 ] "of the leak while it is ahead, and then of the largest")
 
         testCase "a large team takes the idle places of an earlier leak, up to half" (fun () ->
             Expect.equal (losersTo "shop" (idle "ads" 64 30_000L)) [ "ads", 32 ] "lost"
@@ -195,13 +194,23 @@ let tests =
             Expect.isEmpty (losersTo "ads" (steady "ads" 19 0L @ busy "shop" 45)) "displaced")
 
         testCase "a team that restarts beside a busy leak gets its places back, or half after a pause" (fun () ->
-            for before, restartMs, regained in [ 20, 1000L, 32; 45, 1000L, 46; 45, 599_000L, 32; 45, 600_000L, 32 ] do
+            for before, restartMs, regained in [ 20, 1000L, 32; 45, 1000L, 46; 45, 599_000L, 32 ] do
                 let overflow =
                     firstBy "ads" (steady "shop" before 1000L @ busy "ads" (64 - before))
                     |> exceed restartMs "ads" (busy "ads" 64)
 
                 let lost = losersAfter overflow (place "shop" 0L 0L) 0 (busy "ads" 64)
                 Expect.equal lost [ "ads", regained ] $"with {before} places {restartMs} ms ago")
+
+        testCase "claims are forgotten ten minutes after the limit was last exceeded" (fun () ->
+            let first = firstBy "ads" (steady "shop" 45 1000L @ busy "ads" 19)
+            Expect.equal (Displacement.recent 599_999L first) first "just before"
+            Expect.equal (Displacement.recent 600_000L first) (Displacement.noOverflow ()) "after ten minutes"
+
+            let again =
+                exceed 300_000L "ads" (steady "shop" 45 1000L @ steady "ads" 19 0L) first
+
+            Expect.equal (Displacement.recent 899_999L again).Claims first.Claims "after another rejection")
 
         testCase "a team that is mostly idle gets its places back if it restarts slowly" (fun () ->
             let first = firstBy "ads" (steady "shop" 24 70_000L @ busy "ads" 40)
@@ -249,6 +258,16 @@ let tests =
                 let overflow = firstBy "ads" (steady "shop" before 1000L @ busy "ads" (64 - before))
                 let places = steady "shop" 24 70_000L @ busy "ads" 36 @ busy "mail" 4
                 Expect.isEmpty (losersAfter overflow (place "ads" 0L 0L) 0 places) "displaced")
+
+        testCase "a rejected team is taken for the leak, and gives way first while it is ahead of a new user" (fun () ->
+            let places = steady "ads" 44 0L @ busy "shop" 20
+            let lost = losersAfter (firstBy "shop" places) (place "mail" 0L 0L) 0 places
+            Expect.equal lost [ "shop", 10; "ads", 17 ] "lost")
+
+        testCase "a rejected team gives a larger holder no more than it had, and one place for a bootstrap" (fun () ->
+            let overflow = firstBy "shop" (steady "shop" 24 1000L @ busy "ads" 40)
+            let places = steady "shop" 24 70_000L @ busy "ads" 36 @ busy "mail" 4
+            Expect.equal (losersAfter overflow (place "ads" 0L 0L) 0 places) [ "shop", 5 ] "lost")
 
         testCase "a team that reaches the limit with a few new pods is not the suspect" (fun () ->
             let deploying = List.replicate 5 (place "shop" 10L 0L) @ steady "shop" 19 1000L

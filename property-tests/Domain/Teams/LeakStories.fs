@@ -110,7 +110,6 @@ let private randomStory (seed: int) =
     let first =
         teams |> Array.filter (fun (team, _) -> random.Next 3 > 0 && running.Add team)
 
-
     let leaked = ref (max 1 (limit - Array.sumBy snd first + random.Next(-24, 40)))
 
     [
@@ -147,7 +146,7 @@ let private neverWorse isIdle seed =
                     failtest $"{team} has {actual[team]} connections instead of {connections} in %A{steps}"
 
 /// Names, steps, and the connections that teams must have at the end.
-let private stories = [
+let private stories isIdle = [
     "a small team comes", [ "shop", 45; leak, 40; "mail", 8 ], [ "shop", 45; "mail", 8 ]
 
     "a team adds a client while a restarted leak grows back",
@@ -170,15 +169,17 @@ let private stories = [
     [ "shop", 68; "shop", 24; leak, 38; "mail", 8 ],
     [ "shop", 24; "mail", 8 ]
 
-    "a smaller team restarts", [ "shop", 36; "mail", 18; leak, 30 ] @ restart "mail" 18, [ "shop", 23; "mail", 18 ]
+    "a smaller team restarts",
+    [ "shop", 36; "mail", 18; leak, 30 ] @ restart "mail" 18,
+    [ "shop", (if isIdle then 36 else 23); "mail", 18 ]
 
     "a short job runs, and a smaller team restarts",
     [ "shop", 32; "mail", 18; leak, 30; "audit", 4; "audit", 0 ] @ restart "mail" 18,
-    [ "shop", 23; "mail", 18 ]
+    [ "shop", (if isIdle then 32 else 23); "mail", 18 ]
 
     "a larger team restarts, and a new user comes",
     [ "shop", 45; leak, 80 ] @ restart "shop" 45 @ [ "mail", 8 ],
-    [ "shop", 28; "mail", 8 ]
+    [ "shop", (if isIdle then 32 else 28); "mail", 8 ]
 
     "a larger team restarts its clients in turn", [ "shop", 45; leak, 40 ] @ rollingRestart "shop" 45, [ "shop", 45 ]
 
@@ -194,12 +195,11 @@ let private stories = [
 let tests =
     testList "displacement over time" [
         for kind, isIdle in [ "a busy", false; "an idle", true ] do
-            for name, steps, expected in stories do
+            for name, steps, expected in stories isIdle do
                 testCase $"beside {kind} leak, {name}" (fun () ->
                     let held = List.last (run (displacement isIdle) 1 steps)
 
-                    for team, least in expected do
-                        Expect.isGreaterThanOrEqual held[team] least $"the connections of {team}")
+                    Expect.equal (held.Remove leak) (Map expected) "the teams' connections")
 
             testCase $"beside {kind} leak that grows, no team has less than if all were evened out" (fun () ->
                 List.iter (neverWorse isIdle) [ 1..500 ])
