@@ -144,7 +144,7 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
         }
     }
 
-    /// <summary>Names the holder that most likely leaks, in a sentence; null without connections.</summary>
+    /// <summary>Names the holder that most likely leaks, and the largest one; null without connections.</summary>
     public string? DescribeSuspect()
     {
         lock (_lock)
@@ -154,16 +154,23 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
                 return null;
             }
 
-            var user = Census.SuspectIn(all, all);
-            var client = Census.SuspectIn(all, user);
-            var address = Census.SuspectIn(all, client);
-            var origin = $"{address.Weight} of them from {address.HolderName}";
-            return user.HolderName == ConnectionInfo.Anonymous
-                ? $"The likely cause is the client id '{client.HolderName}': {client.Weight} of {all.Weight} "
-                    + $"connections, {origin}."
-                : $"The likely cause is {user.HolderName}: {user.Weight} of {all.Weight} connections, {origin} with "
-                    + $"the client id '{client.HolderName}'.";
+            var cause = Describe(all, holding => Census.SuspectIn(all, holding));
+            var largest = Describe(all, static holding => holding.Parts.Value.MaxBy(static part => part.Weight)!);
+            return $"The likely cause is {cause}." + (largest == cause ? "" : $" The largest holder is {largest}.");
         }
+    }
+
+    /// <summary>Describes the user, client id and address that <paramref name="choose"/> picks in turn.</summary>
+    private static string Describe(Holding<Connection> all, Func<Holding<Connection>, Holding<Connection>> choose)
+    {
+        var user = choose(all);
+        var client = choose(user);
+        var address = choose(client);
+        var origin = $"{address.Weight} of them from {address.HolderName}";
+        return user.HolderName == ConnectionInfo.Anonymous
+            ? $"the client id '{client.HolderName}': {client.Weight} of {all.Weight} connections, {origin}"
+            : $"{user.HolderName}: {user.Weight} of {all.Weight} connections, {origin} with the client id "
+                + $"'{client.HolderName}'";
     }
 
     private static string[] HolderOf(ConnectionInfo info, string clientId) =>

@@ -28,8 +28,8 @@ type Holding<'Item> = {
     Weight: int64
     /// The weight of the idle places.
     IdleWeight: int64
-    /// The median age of the places, which a few restarts do not change.
-    MedianAgeMs: int64
+    /// The number of places that have just been opened.
+    NewPlaces: int
     /// The same places by their holders' next name.
     Parts: Lazy<Holding<'Item>[]>
 }
@@ -55,7 +55,7 @@ module Displacement =
     /// A client that has just started may be silent this long before its next record.
     let private graceMs = 5_000L
 
-    /// Newcomers share a census, so ages may be outdated by up to this time.
+    /// Newcomers share a census, so its ages may be outdated. This time must exceed `HolderCensus.MaxAge`.
     let private staleMs = 200L
 
     /// A team's restart may take this long.
@@ -75,12 +75,7 @@ module Displacement =
         Places = places
         Weight = places |> Array.sumBy _.PlaceWeight
         IdleWeight = places |> Array.sumBy (fun one -> if isIdle one then one.PlaceWeight else 0L)
-        MedianAgeMs =
-            places
-            |> Array.map _.AgeMs
-            |> Array.sort
-            |> Array.tryItem (places.Length / 2)
-            |> Option.defaultValue 0L
+        NewPlaces = places |> Array.sumBy (fun one -> if one.AgeMs < graceMs then 1 else 0)
         Parts =
             lazy
                 (places
@@ -142,9 +137,11 @@ module Displacement =
         let share = shareOf all
         let large = Map [ for one in largeWithin share all -> one.HolderPath, one.Weight ]
 
+        // Rejected clients retry often, and the places need not be read for each of them.
         let admitted =
-            all.Places
-            |> Array.filter (fun one -> one.AgeMs + staleMs < nowMs - before.ExceededAtMs)
+            match nowMs - before.ExceededAtMs - staleMs with
+            | calmMs when calmMs > 0L -> all.Places |> Array.filter (fun one -> one.AgeMs < calmMs)
+            | _ -> [||]
 
         let lower path had =
             min had (defaultArg (large.TryFind path) share)
@@ -167,11 +164,10 @@ module Displacement =
     let suspect overflow (all: Holding<'Item>) (holding: Holding<'Item>) =
         let share, parts = shareOf all, holding.Parts.Value
 
-        // A team with little traffic is idle too, but does not grow.
+        // A team with little traffic is idle too, so a larger suspect comes first.
         let seemsToLeak one =
-            one.Weight > firstWeightOf overflow one
-            || parts
-               |> Array.forall (fun other -> other.Weight <= one.Weight || not (isSuspect overflow share other))
+            parts
+            |> Array.forall (fun other -> other.Weight <= one.Weight || not (isSuspect overflow share other))
 
         match
             parts
@@ -214,7 +210,7 @@ module Displacement =
 
         let quiet =
             mine
-            |> Array.tryFind (fun one -> weight >= share && isMostlyIdle one && one.MedianAgeMs >= graceMs)
+            |> Array.tryFind (fun one -> weight >= share && isMostlyIdle one && 2 * one.NewPlaces <= one.Places.Length)
 
         // A loser that stays ahead of the newcomer cannot take the place back by reconnecting.
         let ahead = max share (weight + growth)

@@ -229,6 +229,13 @@ let tests =
         testCase "a team with little traffic is not blamed for a larger busy leak" (fun () ->
             Expect.equal (suspectOf (steady "shop" 24 70_000L @ busy "ads" 40)) "ads" "the cause")
 
+        testCase "a team with little traffic that adds clients is not blamed for a larger busy leak" (fun () ->
+            let overflow = firstBy "ads" (steady "shop" 16 70_000L @ busy "ads" 48)
+
+            for ofShop in [ 17; 18 ] do
+                let places = steady "shop" ofShop 70_000L @ busy "ads" (64 - ofShop)
+                Expect.equal (suspectAfter overflow places) "ads" $"the cause beside {ofShop} places")
+
         testCase "a team that is mostly idle takes back from a busy leak what it had, and no more" (fun () ->
             let overflow = firstBy "ads" (steady "shop" 20 70_000L @ busy "ads" 44)
             let places = steady "shop" 12 70_000L @ busy "ads" 52

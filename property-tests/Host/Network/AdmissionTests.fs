@@ -142,6 +142,8 @@ let private admission =
                 let! leaked = full.Connect(2, numbered 6)
                 let! remaining = full.CountServed(steady, 1)
                 Expect.equal (remaining, leaked.Length) (12, 4) "the connections of both"
+                let holders = full.Server.Listener.Resources.Admission.DescribeSuspect()
+                Expect.stringContains holders "is User:1: 12 of 16 connections" "the largest holder, whoever is blamed"
             })
 
         fullTest "lets KafkaJS wait for a place after its login" 4 true (fun full ->
