@@ -109,11 +109,12 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
 
                 displaced = found[0];
                 _admitted.Remove(displaced);
+                Census.Remove(displaced);
             }
 
             _newcomers.Remove(connection);
             _admitted.Add(connection, holder);
-            Census.Invalidate();
+            Census.Update(connection);
             return displaced;
         }
     }
@@ -134,42 +135,30 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
     {
         lock (_lock)
         {
-            if (_admitted.Remove(connection))
-            {
-                Census.Invalidate();
-            }
-
+            _admitted.Remove(connection);
+            Census.Remove(connection);
             _newcomers.Remove(connection);
             _tools.Remove(connection);
         }
     }
 
-    /// <summary>Names the holder that most likely leaks, and the largest one; null without connections.</summary>
+    /// <summary>Names the holder that most likely leaks, and other large ones; null without connections.</summary>
     public string? DescribeSuspect()
     {
         lock (_lock)
         {
-            if (Census.Take() is not { Weight: > 0 } all)
-            {
-                return null;
-            }
-
-            var cause = Describe(all, holding => Census.SuspectIn(all, holding));
-            var largest = Describe(all, static holding => holding.Parts.Value.MaxBy(static part => part.Weight)!);
-            return $"The likely cause is {cause}." + (largest == cause ? "" : $" The largest holder is {largest}.");
+            var holders = Census.ToReport(out var total).Select(one => Describe(one, total)).ToArray();
+            return holders is [] ? null : $"The likely cause is {string.Join(". Another large holder is ", holders)}.";
         }
     }
 
-    /// <summary>Describes the user, client id and address that <paramref name="choose"/> picks in turn.</summary>
-    private static string Describe(Holding<Connection> all, Func<Holding<Connection>, Holding<Connection>> choose)
+    private static string Describe(Holding<Connection>[] holder, long total)
     {
-        var user = choose(all);
-        var client = choose(user);
-        var address = choose(client);
+        var (user, client, address) = (holder[0], holder[1], holder[2]);
         var origin = $"{address.Weight} of them from {address.HolderName}";
         return user.HolderName == ConnectionInfo.Anonymous
-            ? $"the client id '{client.HolderName}': {client.Weight} of {all.Weight} connections, {origin}"
-            : $"{user.HolderName}: {user.Weight} of {all.Weight} connections, {origin} with the client id "
+            ? $"the client id '{client.HolderName}': {client.Weight} of {total} connections, {origin}"
+            : $"{user.HolderName}: {user.Weight} of {total} connections, {origin} with the client id "
                 + $"'{client.HolderName}'";
     }
 

@@ -88,7 +88,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
             if (session.Weight != before)
             {
                 _weight += session.Weight - before;
-                Census.Invalidate();
+                Census.Update(session);
             }
 
             if (session.Connection.Token != connection)
@@ -146,7 +146,7 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
     {
         _sessions.Remove((session.GroupId, session.MemberId));
         _weight -= session.Weight;
-        Census.Invalidate();
+        Census.Remove(session);
         Invariant.Require(_sessions.Count > 0 || _weight == 0, "share sessions give back all their weight");
         session.Connection.Unregister();
     }

@@ -1,39 +1,5 @@
 namespace Tansu.Domain.Clients
 
-/// A connection or session that takes a part of a limit.
-[<NoComparison; NoEquality>]
-type Place<'Item> = {
-    /// The connection or session.
-    Item: 'Item
-    /// The names of its holder, from the most general one. All places of a limit have equally many.
-    HolderNames: string[]
-    /// The part of the limit that it takes.
-    PlaceWeight: int64
-    /// The time since it was opened.
-    AgeMs: int64
-    /// The time since its last request; 0 during a request.
-    SilenceMs: int64
-}
-
-/// The places of one holder, or of all.
-[<NoComparison; NoEquality>]
-type Holding<'Item> = {
-    /// The holder's name; empty for all holders.
-    HolderName: string
-    /// The name with all more general ones, which together identify the holder.
-    HolderPath: string
-    /// The places.
-    Places: Place<'Item>[]
-    /// The weight of the places.
-    Weight: int64
-    /// The weight of the idle places.
-    IdleWeight: int64
-    /// The number of places that have just been opened.
-    NewPlaces: int
-    /// The same places by their holders' next name.
-    Parts: Lazy<Holding<'Item>[]>
-}
-
 /// The history of a limit since it was reached. Holders are known by their paths.
 type Overflow = {
     /// The weights of the holders when the limit was first exceeded, but at least their share.
@@ -49,43 +15,10 @@ type Overflow = {
 /// Decides whose connections or share sessions give way when a broker has too many (decision 0096).
 [<RequireQualifiedAccess>]
 module Displacement =
-    /// Leaked producers refresh their metadata every five minutes, and must count as idle in between.
-    let private alwaysIdleMs = 60_000L
-
-    /// A client that has just started may be silent this long before its next record.
-    let private graceMs = 5_000L
-
-    /// Newcomers share a census, so its ages may be outdated. This time must exceed `HolderCensus.MaxAge`.
-    let private staleMs = 200L
-
     /// A team's restart may take this long.
     let private restartMs = 600_000L
 
-    /// A leaked place is idle at once, whereas one that has long been in use may pause.
-    let private isIdle place =
-        place.SilenceMs > min (place.AgeMs / 2L) alwaysIdleMs
-
     let private isMostlyIdle (one: Holding<'Item>) = 2L * one.IdleWeight > one.Weight
-
-    let private pathOf (parent: string) (name: string) = parent + "\n" + name
-
-    let rec private holdingOf depth name path (places: Place<'Item>[]) = {
-        HolderName = name
-        HolderPath = path
-        Places = places
-        Weight = places |> Array.sumBy _.PlaceWeight
-        IdleWeight = places |> Array.sumBy (fun one -> if isIdle one then one.PlaceWeight else 0L)
-        NewPlaces = places |> Array.sumBy (fun one -> if one.AgeMs < graceMs then 1 else 0)
-        Parts =
-            lazy
-                (places
-                 |> Array.filter (fun one -> depth < one.HolderNames.Length)
-                 |> Array.groupBy _.HolderNames[depth]
-                 |> Array.map (fun (name, some) -> holdingOf (depth + 1) name (pathOf path name) some))
-    }
-
-    /// Groups all places of a limit by their holders.
-    let census (places: Place<'Item>[]) = holdingOf 0 "" "" places
 
     /// The weight that any holder may get, and never loses. A consumer alone needs up to three connections.
     let private shareOf (all: Holding<'Item>) = max 3L (all.Weight / 8L)
@@ -111,7 +44,7 @@ module Displacement =
     /// The weights of the present holders and of a newcomer with these names. Small holders' parts need none.
     let private weightsOf share (all: Holding<'Item>) (names: string[]) =
         Map [
-            for path in Array.scan pathOf "" names do
+            for path in Array.scan Holdings.pathOf "" names do
                 path, share
 
             for holding in all :: largeWithin share all do
@@ -133,14 +66,14 @@ module Displacement =
 
     /// Continues an overflow, or begins one. A holder that has become small stops asking, and claims no more than it
     /// has. All holders do so if more than a share was admitted since the limit was last exceeded.
-    let private resume nowMs (all: Holding<'Item>) (names: string[]) (before: Overflow) =
+    let private resume censusAtMs (all: Holding<'Item>) (names: string[]) (before: Overflow) =
         let share = shareOf all
         let large = Map [ for one in largeWithin share all -> one.HolderPath, one.Weight ]
 
-        // Rejected clients retry often, and the places need not be read for each of them.
+        // A census is replaced before a share can be added to it, so only a later one can show that many.
         let admitted =
-            match nowMs - before.ExceededAtMs - staleMs with
-            | calmMs when calmMs > 0L -> all.Places |> Array.filter (fun one -> one.AgeMs < calmMs)
+            match censusAtMs - before.ExceededAtMs with
+            | calmMs when calmMs > 0L -> all |> Holdings.placesWhere (fun one -> one.AgeMs < calmMs)
             | _ -> [||]
 
         let lower path had =
@@ -161,22 +94,50 @@ module Displacement =
 
     /// Finds the part of a holding that most likely leaks: a large one whose places are mostly idle, or else the
     /// largest suspect. The largest part may be healthy, so its size counts only at last.
-    let suspect overflow (all: Holding<'Item>) (holding: Holding<'Item>) =
-        let share, parts = shareOf all, holding.Parts.Value
+    let private suspect overflow share (parts: Holding<'Item>[]) =
+        let likeliest =
+            parts
+            |> Array.maxBy (fun one -> isSuspect overflow share one, one.Weight, firstWeightOf overflow one)
 
         // A team with little traffic is idle too, so a larger suspect comes first.
         let seemsToLeak one =
-            parts
-            |> Array.forall (fun other -> other.Weight <= one.Weight || not (isSuspect overflow share other))
+            one.Weight >= likeliest.Weight || not (isSuspect overflow share likeliest)
 
         match
             parts
             |> Array.filter (fun one -> one.Weight > share && isMostlyIdle one && seemsToLeak one)
         with
-        | [||] ->
-            parts
-            |> Array.maxBy (fun one -> isSuspect overflow share one, one.Weight, firstWeightOf overflow one)
+        | [||] -> likeliest
         | idle -> idle |> Array.maxBy _.IdleWeight
+
+    /// The chosen part of a holding, the chosen part of that one, and so on.
+    let rec private descend choose (holding: Holding<'Item>) =
+        match holding.Parts.Value with
+        | [||] -> []
+        | parts ->
+            let part = choose parts
+            part :: descend choose part
+
+    /// The holders to report, each with its holdings from the most general name. The first is the likely cause. That is
+    /// a guess, so the largest other holder at each of its names follows, if it has its share.
+    let toReport overflow (all: Holding<'Item>) =
+        let share, largest =
+            shareOf all, Array.maxBy (fun (one: Holding<'Item>) -> one.Weight)
+
+        let cause = descend (suspect overflow share) all
+
+        [|
+            List.toArray cause
+
+            for depth, (parent, blamed) in List.indexed (List.pairwise (all :: cause)) do
+                let others =
+                    parent.Parts.Value
+                    |> Array.filter (fun one -> one.Weight >= share && one.HolderName <> blamed.HolderName)
+
+                if others.Length > 0 then
+                    let other = largest others
+                    List.toArray (List.take depth cause @ other :: descend largest other)
+        |]
 
     /// Takes the longest idle places and then the newest, until they free enough without exceeding what may be lost.
     let private take needed spare (isAllowed: Place<'Item> -> bool) (victim: Holding<'Item>) =
@@ -185,9 +146,9 @@ module Displacement =
 
         if needed <= spare then
             let rank one =
-                if isIdle one then -one.SilenceMs else one.AgeMs
+                if Holdings.isIdle one then -one.SilenceMs else one.AgeMs
 
-            for one in victim.Places |> Array.filter isAllowed |> Array.sortBy rank do
+            for one in victim |> Holdings.placesWhere isAllowed |> Array.sortBy rank do
                 if freed < needed && freed + one.PlaceWeight <= spare then
                     freed <- freed + one.PlaceWeight
                     taken.Add one.Item
@@ -210,7 +171,7 @@ module Displacement =
 
         let quiet =
             mine
-            |> Array.tryFind (fun one -> weight >= share && isMostlyIdle one && 2 * one.NewPlaces <= one.Places.Length)
+            |> Array.tryFind (fun one -> weight >= share && isMostlyIdle one && 2 * one.NewPlaces <= one.PlaceCount)
 
         // A loser that stays ahead of the newcomer cannot take the place back by reconnecting.
         let ahead = max share (weight + growth)
@@ -227,7 +188,9 @@ module Displacement =
                     ahead
 
             let spare = min (victim.Weight - kept) (victim.IdleWeight - idleWeight - growth)
-            victim |> take needed spare (fun one -> isIdle one && one.SilenceMs >= graceMs)
+
+            victim
+            |> take needed spare (fun one -> Holdings.isIdle one && one.SilenceMs >= Holdings.graceMs)
 
         // A mostly idle holder may be the leak, and at most gets back what it had. Until it is a suspect itself, it
         // takes only from one, or three holders could displace each other in a circle.
@@ -258,14 +221,16 @@ module Displacement =
 
     /// Lets a newcomer exceed the limit. Returns the places that free the weight `needed` for it, after which it holds
     /// `growth` more, or none if it must be rejected. Holders are compared by each of its `names`, apart from the first
-    /// `sharedNames`, which the loser must share.
-    let displace nowMs (all: Holding<'Item>) (names: string[]) (sharedNames: int) growth needed (before: Overflow) =
+    /// `sharedNames`, which the loser must share. The ages in `all` are those at `censusAtMs`.
+    let displace nowMs censusAtMs (all: Holding<'Item>) (names: string[]) sharedNames growth needed (before: Overflow) =
         let share = shareOf all
-        let overflow = resume nowMs all names before
+        let overflow = resume censusAtMs all names before
 
         // Also returns the paths at which the newcomer asks for more than it had or gets.
         let rec search depth (holding: Holding<'Item>) : 'Item[] * string list =
-            let parts, path = holding.Parts.Value, pathOf holding.HolderPath names[depth]
+            let parts, path =
+                holding.Parts.Value, Holdings.pathOf holding.HolderPath names[depth]
+
             let own = parts |> Array.tryFind (fun one -> one.HolderPath = path)
 
             let found =

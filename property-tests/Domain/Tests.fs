@@ -16,6 +16,7 @@ let tests =
         ForeignSchemas.tests
         Displacements.tests
         LeakStories.tests
+        HoldingLaws.tests
         Nodes.tests
         NodeWatches.tests
         Calendars.tests

@@ -14,6 +14,7 @@ let tests =
         LimitTests.tests
         AbuseTests.tests
         AdmissionTests.tests
+        CensusTests.tests
         StallTests.tests
         TlsTests.tests
         ClientCaTests.tests

@@ -27,7 +27,7 @@ let private busy holder count =
 /// Lets a newcomer exceed the limit.
 let private exceed nowMs (holder: string) places overflow =
     Displacement.recent nowMs overflow
-    |> Displacement.displace nowMs (Displacement.census (Array.ofList places)) (holder.Split '/') 0 1L 1L
+    |> Displacement.displace nowMs nowMs (Holdings.census (Array.ofList places)) (holder.Split '/') 0 1L 1L
     |> snd
 
 let private firstBy holder places =
@@ -39,10 +39,10 @@ let private losersAfter overflow (newcomer: Place<string>) (sharedNames: int) (p
 
     [
         for _ in 1..100 do
-            let all = Displacement.census (held.ToArray())
+            let all = Holdings.census (held.ToArray())
 
             let lost, next =
-                Displacement.displace 0L all newcomer.HolderNames sharedNames 1L 1L state.Value
+                Displacement.displace 0L 0L all newcomer.HolderNames sharedNames 1L 1L state.Value
 
             state.Value <- next
 
@@ -57,9 +57,13 @@ let private losers newcomer sharedNames places =
 
 let private losersTo holder = losers (place holder 0L 0L) 0
 
-let private suspectAfter overflow (places: Place<string> list) =
-    let all = Displacement.census (Array.ofList places)
-    (Displacement.suspect overflow all all).HolderName
+let private reportedAfter overflow (places: Place<string> list) = [
+    for holder in Displacement.toReport overflow (Holdings.census (Array.ofList places)) do
+        holder |> Array.map _.HolderName |> String.concat "/"
+]
+
+let private suspectAfter overflow places =
+    List.head (reportedAfter overflow places)
 
 /// The likely cause after the leak has exceeded the limit.
 let private suspectOf places =
@@ -226,15 +230,23 @@ let tests =
             let lost = losersAfter overflow (place "mail" 10_000L 10_000L) 0 (places 10)
             Expect.equal (List.sumBy snd lost) 8 "regained")
 
-        testCase "a team with little traffic is not blamed for a larger busy leak" (fun () ->
-            Expect.equal (suspectOf (steady "shop" 24 70_000L @ busy "ads" 40)) "ads" "the cause")
-
-        testCase "a team with little traffic that adds clients is not blamed for a larger busy leak" (fun () ->
+        testCase "a team with little traffic is not blamed for a larger busy leak, even if it adds clients" (fun () ->
             let overflow = firstBy "ads" (steady "shop" 16 70_000L @ busy "ads" 48)
 
-            for ofShop in [ 17; 18 ] do
+            for ofShop in [ 16; 17; 18; 24 ] do
                 let places = steady "shop" ofShop 70_000L @ busy "ads" (64 - ofShop)
                 Expect.equal (suspectAfter overflow places) "ads" $"the cause beside {ofShop} places")
+
+        testCase "an idle leak is still reported if a larger team was rejected, and gets the blame" (fun () ->
+            for shop, ads in [ "shop", "ads"; "guest/shop", "guest/ads"; "guest/app/one", "guest/app/two" ] do
+                let places = steady shop 39 0L @ idle ads 25 30_000L
+                Expect.equal (reportedAfter (firstBy shop places) places) [ shop; ads ] "the holders")
+
+        testCase "the largest holder is reported beside the likely cause, but no small one" (fun () ->
+            for ofShop, ofMail, expected in [ 36, 8, [ "ads"; "shop" ]; 7, 7, [ "ads" ] ] do
+                let ads = idle "ads" (64 - ofShop - ofMail) 30_000L
+                let places = steady "mail" ofMail 0L @ steady "shop" ofShop 0L @ ads
+                Expect.equal (reportedAfter (firstBy "ads" places) places) expected "the holders")
 
         testCase "a team that is mostly idle takes back from a busy leak what it had, and no more" (fun () ->
             let overflow = firstBy "ads" (steady "shop" 20 70_000L @ busy "ads" 44)
@@ -309,10 +321,10 @@ let tests =
             Expect.isEmpty (losersOf "guest/app/one") "the same holder")
 
         testCase "a heavy newcomer displaces several places, or none" (fun () ->
-            let all = Displacement.census (Array.ofList (busy "ads" 64))
+            let all = Holdings.census (Array.ofList (busy "ads" 64))
 
             let find growth needed =
-                fst (Displacement.displace 0L all [| "shop" |] 0 growth needed (Displacement.noOverflow ()))
+                fst (Displacement.displace 0L 0L all [| "shop" |] 0 growth needed (Displacement.noOverflow ()))
 
             Expect.hasLength (find 20L 15L) 15 "as many as it needs"
             Expect.isEmpty (find 40L 40L) "it would overtake the loser")

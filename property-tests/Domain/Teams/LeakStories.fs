@@ -37,8 +37,11 @@ let private displacement (isIdle: bool) : Rule =
             SilenceMs = if isIdle && owner = leak then nowMs - openedMs else 0L
         }
 
-        let all = Displacement.census (Array.map placeOf held)
-        let lost, next = Displacement.displace nowMs all [| holder |] 0 1L 1L overflow.Value
+        let all = Holdings.census (Array.map placeOf held)
+
+        let lost, next =
+            Displacement.displace nowMs nowMs all [| holder |] 0 1L 1L overflow.Value
+
         overflow.Value <- next
         Array.tryHead lost
 

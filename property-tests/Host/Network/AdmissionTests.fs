@@ -143,7 +143,9 @@ let private admission =
                 let! remaining = full.CountServed(steady, 1)
                 Expect.equal (remaining, leaked.Length) (12, 4) "the connections of both"
                 let holders = full.Server.Listener.Resources.Admission.DescribeSuspect()
-                Expect.stringContains holders "is User:1: 12 of 16 connections" "the largest holder, whoever is blamed"
+
+                for holder in [ "is User:1: 12 of 16"; "is User:2: 4 of 16"; ". Another large holder is " ] do
+                    Expect.stringContains holders holder "both users, whoever is blamed"
             })
 
         fullTest "lets KafkaJS wait for a place after its login" 4 true (fun full ->
