@@ -18,6 +18,9 @@ module Displacement =
     /// A team's restart may take this long.
     let private restartMs = 600_000L
 
+    /// Rejected clients that retry fill freed places within this time, which shows that the limit is still contested.
+    let private refillMs = 200L
+
     let private isMostlyIdle (one: Holding<'Item>) = 2L * one.IdleWeight > one.Weight
 
     /// The weight that any holder may get, and never loses. A consumer alone needs up to three connections.
@@ -72,7 +75,7 @@ module Displacement =
 
         // A census is replaced before a share can be added to it, so only a later one can show that many.
         let admitted =
-            match censusAtMs - before.ExceededAtMs with
+            match censusAtMs - before.ExceededAtMs - refillMs with
             | calmMs when calmMs > 0L -> all |> Holdings.placesWhere (fun one -> one.AgeMs < calmMs)
             | _ -> [||]
 

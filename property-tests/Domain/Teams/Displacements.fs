@@ -237,6 +237,14 @@ let tests =
                 let places = steady "shop" ofShop 70_000L @ busy "ads" (64 - ofShop)
                 Expect.equal (suspectAfter overflow places) "ads" $"the cause beside {ofShop} places")
 
+        testCase "a large pod that restarts gets back the places that a retrying leak took at once" (fun () ->
+            let refilled = List.replicate 12 (place "ads" 3950L 0L)
+            let places = steady "shop" 36 0L @ steady "ads" 16 0L @ refilled
+            let first = firstBy "ads" (steady "shop" 48 0L @ steady "ads" 16 0L)
+            let overflow = exceed 4000L "ads" places first
+            let lost = losersAfter overflow (place "shop" 0L 0L) 0 places
+            Expect.equal lost [ "ads", 13 ] "the pod's places, and one for a bootstrap")
+
         testCase "an idle leak is still reported if a larger team was rejected, and gets the blame" (fun () ->
             for shop, ads in [ "shop", "ads"; "guest/shop", "guest/ads"; "guest/app/one", "guest/app/two" ] do
                 let places = steady shop 39 0L @ idle ads 25 30_000L
