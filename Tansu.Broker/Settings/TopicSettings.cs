@@ -72,8 +72,6 @@ internal sealed class TopicSettings
             MaxBatchBytes = _maxMessageBytes,
             AllowsZstd = allowsZstd,
             RequiresKeys = _isCompacted,
-            LooksIntoCompressed = SchemaRules.Length > 0,
-            StoredCodec = Compression?.Codec,
         };
 
         // Either clock may be the wrong one, so accept timestamps that suit the machine's or the store's.

@@ -30,19 +30,11 @@ public readonly record struct RecordBatchLimits
     public long LatestTimestampMs { get; init; } = long.MaxValue;
 
     /// <summary>
-    /// Whether every record must have a key (<c>cleanup.policy</c> with compact). The validator then reads the records.
+    /// Whether every record must have a key (<c>cleanup.policy</c> with compact).
     /// </summary>
     public bool RequiresKeys { get; init; }
 
-    /// <summary>Whether to decompress compressed records, and check them like others.</summary>
-    public bool LooksIntoCompressed { get; init; }
-
-    /// <summary>
-    /// The topic's codec (<c>compression.type</c>); null for the producer's. Records of another one are read.
-    /// </summary>
-    public CompressionCodec? StoredCodec { get; init; }
-
-    /// <summary>The most bytes that the records may decompress to, where they are decompressed.</summary>
+    /// <summary>The most bytes that the records may decompress to.</summary>
     public int MaxDecompressedBytes { get; init; } = Compression.DefaultMaxDecompressedBytes;
 
     /// <summary>

@@ -4,8 +4,7 @@ namespace Tansu.Codec.Records;
 
 /// <summary>
 /// Decides whether the records that a client sent for one partition may be stored as they are. Malformed bytes never
-/// raise an exception. Memory is allocated only to decompress: when the limits ask for it, or the header lacks the
-/// largest timestamp.
+/// raise an exception. Memory is allocated only to decompress.
 /// </summary>
 public static class RecordBatchValidator
 {
@@ -33,24 +32,8 @@ public static class RecordBatchValidator
             return CheckRecords(new RecordScanner(plain), header, limits) with { RecordsBytes = plain.Length };
         }
 
-        return MustLookInto(header, limits)
-            ? CheckCompressedRecords(records, header, limits)
-            : new RecordBatchValidation(RecordBatchOutcome.Valid, header, [], header.MaxTimestamp);
+        return CheckCompressedRecords(records, header, limits);
     }
-
-    /// <summary>
-    /// Whether compressed records must be decompressed and checked. An honest header gives the first and the largest
-    /// timestamp, but neither the smallest one nor the record that has it.
-    /// </summary>
-    private static bool MustLookInto(in RecordBatchHeader header, in RecordBatchLimits limits) =>
-        limits.LooksIntoCompressed
-        || limits.RequiresKeys
-        || (limits.StoredCodec is { } stored && stored != header.Codec)
-        || limits.EarliestTimestampMs > 0
-        || !IsAllowed(header.MaxTimestamp, limits)
-        // Some clients leave out the largest timestamp of a compressed batch (Sarama up to 1.45), so the records have
-        // to give it.
-        || header.MaxTimestamp < header.BaseTimestamp;
 
     private static RecordBatchOutcome CheckFraming(ReadOnlySpan<byte> records, out RecordBatchHeader header)
     {

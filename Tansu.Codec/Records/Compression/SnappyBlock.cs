@@ -1,3 +1,7 @@
+using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics;
+
 namespace Tansu.Codec.Records;
 
 /// <summary>
@@ -28,14 +32,20 @@ internal static class SnappyBlock
                 return false;
             }
 
-            var number = LittleEndian(elements.Slice(1, numberBytes));
+            var number = LittleEndian(elements[1..], numberBytes);
             elements = elements[(1 + numberBytes)..];
+            var rest = target[written..];
             if (kind == Literal)
             {
                 length = numberBytes == 0 ? length : number + 1;
-                if (length > elements.Length || !elements[..(int)length].TryCopyTo(target[written..]))
+                if (length > elements.Length || length > rest.Length)
                 {
                     return false;
+                }
+
+                if (!TryCopyShort(elements, rest, (int)length))
+                {
+                    elements[..(int)length].CopyTo(rest);
                 }
 
                 elements = elements[(int)length..];
@@ -44,12 +54,16 @@ internal static class SnappyBlock
             {
                 length = kind == NearCopy ? ((tag >> 2) & 7) + 4 : length;
                 var distance = kind == NearCopy ? number + ((tag >> 5) << 8) : number;
-                if (distance == 0 || distance > written || length > target.Length - written)
+                if (distance == 0 || distance > written || length > rest.Length)
                 {
                     return false;
                 }
 
-                Repeat(target.Slice(written - (int)distance, (int)(distance + length)), (int)distance);
+                var start = written - (int)distance;
+                if (!TryCopyShort(target[start..written], rest, (int)length))
+                {
+                    Repeat(target.Slice(start, (int)(distance + length)), (int)distance);
+                }
             }
 
             written += (int)length;
@@ -58,10 +72,31 @@ internal static class SnappyBlock
         return written == target.Length;
     }
 
-    private static long LittleEndian(ReadOnlySpan<byte> bytes)
+    /// <summary>Most elements are short, and one vector copies them. Later elements overwrite its excess.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static bool TryCopyShort(ReadOnlySpan<byte> source, Span<byte> target, int length)
     {
+        var size = Vector128<byte>.Count;
+        if (length > size || source.Length < size || target.Length < size)
+        {
+            return false;
+        }
+
+        Vector128.Create(source).CopyTo(target);
+        return true;
+    }
+
+    /// <summary>Reads a number of up to four bytes.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static long LittleEndian(ReadOnlySpan<byte> bytes, int count)
+    {
+        if (BinaryPrimitives.TryReadUInt32LittleEndian(bytes, out var whole))
+        {
+            return whole & ((1L << (8 * count)) - 1);
+        }
+
         long number = 0;
-        for (var index = 0; index < bytes.Length; index++)
+        for (var index = 0; index < count; index++)
         {
             number |= (long)bytes[index] << (8 * index);
         }

@@ -146,11 +146,7 @@ let private bombTests =
                     "the reader"
 
                 let limits =
-                    RecordBatchLimits(
-                        LooksIntoCompressed = true,
-                        MaxDecompressedBytes = maxBytes,
-                        MaxBatchBytes = Int32.MaxValue
-                    )
+                    RecordBatchLimits(MaxDecompressedBytes = maxBytes, MaxBatchBytes = Int32.MaxValue)
 
                 Expect.equal
                     (RecordBatchValidator.Validate(memory bomb, &limits).Outcome)
@@ -198,7 +194,7 @@ let private bombTests =
 /// Validates and reads the bytes. No exception but RecordFormatException may come out.
 let private survives (bytes: byte[]) =
     let limits =
-        RecordBatchLimits(LooksIntoCompressed = true, RequiresKeys = true, MaxDecompressedBytes = 1_000_000)
+        RecordBatchLimits(RequiresKeys = true, MaxDecompressedBytes = 1_000_000)
 
     let before = GC.GetAllocatedBytesForCurrentThread()
     RecordBatchValidator.Validate(memory bytes, &limits) |> ignore

@@ -13,7 +13,6 @@ let private validateWith (limits: RecordBatchLimits) (bytes: byte[]) =
 
 let private outcomeWith limits bytes = (validateWith limits bytes).Outcome
 let private outcome bytes = outcomeWith (RecordBatchLimits()) bytes
-let private deep = RecordBatchLimits(LooksIntoCompressed = true)
 
 let private batchOf codec records =
     buildWith (RecordBatchBuilder(Codec = codec)) records
@@ -108,8 +107,7 @@ let private outcomeTests =
 
         Check.property "accepts what a client builds, with every codec, and finds the largest timestamp"
         <| forAll batch (fun batch ->
-            let limits =
-                RecordBatchLimits(LooksIntoCompressed = true, MaxBatchBytes = Int32.MaxValue)
+            let limits = RecordBatchLimits(MaxBatchBytes = Int32.MaxValue)
 
             let found = build batch |> validateWith limits
             Expect.equal found.Outcome RecordBatchOutcome.Valid "outcome"
@@ -239,15 +237,38 @@ let private outcomeTests =
             Expect.equal found.Faults.Count RecordBatchValidation.MostFaults "named"
         }
 
-        test "looks into compressed records only when asked to" {
+        test "compressed records are checked like others" {
             let wrongCount =
                 zstd3 |> edited 57 (int32Bytes 4) |> edited 23 (int32Bytes 3) |> withCrc
 
-            Expect.equal (outcome wrongCount) RecordBatchOutcome.Valid "not asked"
-            Expect.equal (outcomeWith deep wrongCount) RecordBatchOutcome.BadCount "asked"
+            Expect.equal (outcome wrongCount) RecordBatchOutcome.BadCount "the count"
             let garbage = zstd3 |> edited 61 [| 0uy; 0uy |] |> withCrc
-            Expect.equal (outcome garbage) RecordBatchOutcome.Valid "not asked"
-            Expect.equal (outcomeWith deep garbage) RecordBatchOutcome.BadCompression "asked"
+            Expect.equal (outcome garbage) RecordBatchOutcome.BadCompression "the compression"
+        }
+
+        test "compressed records must have the offset deltas 0, 1, 2" {
+            for codec in compressingCodecs do
+                for deltas, expected in
+                    [
+                        [ 0; 1; 2 ], RecordBatchOutcome.Valid
+                        [ 0; 0; 0 ], RecordBatchOutcome.BadRecord
+                        [ 0; 2; 1 ], RecordBatchOutcome.BadRecord
+                        [ 1; 2; 3 ], RecordBatchOutcome.BadRecord
+                    ] do
+                    let records = [|
+                        for delta in deltas do
+                            yield! [| 14uy; 0uy; 0uy; byte (2 * delta); 1uy; 2uy; 97uy; 0uy |]
+                    |]
+
+                    let compressed = Buffers.ArrayBufferWriter<byte>()
+                    Compression.Compress(codec, ReadOnlySpan records, compressed)
+
+                    let batch =
+                        Array.append (batchOf codec records3).[..60] (compressed.WrittenSpan.ToArray())
+                        |> edited 8 (int32Bytes (49 + compressed.WrittenCount))
+                        |> withCrc
+
+                    Expect.equal (outcome batch) expected $"{codec} {deltas}"
         }
 
         test "looks into compressed records if the batch does not say the largest timestamp" {

@@ -33,8 +33,7 @@ let private expectSound (batch: byte[]) =
         let timestamps = read batch |> List.map _.TimestampMs
         Expect.equal header.MaxTimestamp (List.max timestamps) "max timestamp"
 
-    let limits =
-        RecordBatchLimits(MaxBatchBytes = Int32.MaxValue, LooksIntoCompressed = true)
+    let limits = RecordBatchLimits(MaxBatchBytes = Int32.MaxValue)
 
     let expected =
         if header.RecordCount <= header.LastOffsetDelta then

@@ -97,7 +97,7 @@ let tests =
                 buildWith (RecordBatchBuilder(Codec = CompressionCodec.Zstd)) [ value "a" "1"; tombstone "b" ]
 
             let cleaned = clean (largeMap ()) (rule t0) batch
-            let limits = RecordBatchLimits(LooksIntoCompressed = true, RequiresKeys = true)
+            let limits = RecordBatchLimits(RequiresKeys = true)
             Expect.isFalse cleaned.IsUnchanged "rebuilt"
 
             Expect.equal
