@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Tansu.Adapters.Stores;
 using Tansu.Codec.Platform;
@@ -7,8 +8,8 @@ using Tansu.Lake;
 namespace Tansu.Lake.Storage;
 
 /// <summary>
-/// A lake in a directory. Any number of brokers may share it. Files get the process's usual permissions, since query
-/// engines read them.
+/// A lake in a directory. Any number of brokers may share it. Files hold records, and so get the modes of a store's
+/// (<see cref="PrivateFiles"/>).
 /// </summary>
 internal sealed class DirectoryLake(string directory) : ILakeFiles, IAsyncDisposable
 {
@@ -20,6 +21,7 @@ internal sealed class DirectoryLake(string directory) : ILakeFiles, IAsyncDispos
 
     private readonly string _root = Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory));
     private readonly IoThreads _threads = new("lake files", 4);
+    private readonly ConcurrentDictionary<string, bool> _closedTables = new();
 
     public string Url => LocalPaths.ToUrl(_root);
 
@@ -85,9 +87,8 @@ internal sealed class DirectoryLake(string directory) : ILakeFiles, IAsyncDispos
         CreateFolder(folder);
         try
         {
-            using (var handle = File.OpenHandle(temporary, FileMode.CreateNew, FileAccess.Write))
+            using (var handle = PrivateFiles.Open(temporary, FileMode.CreateNew, FileAccess.Write, FileShare.Read))
             {
-                PrivateFiles.LeaveToOwner(handle, temporary);
                 for (long position = 0; position < content.Length; position += MostBytesAtOnce)
                 {
                     var part = content.Slice(position, Math.Min(MostBytesAtOnce, content.Length - position));
@@ -124,8 +125,7 @@ internal sealed class DirectoryLake(string directory) : ILakeFiles, IAsyncDispos
         if (!Directory.Exists(folder) && Path.GetDirectoryName(folder) is { } parent)
         {
             CreateFolder(parent);
-            Directory.CreateDirectory(folder);
-            PrivateFiles.LeaveToOwner(folder);
+            PrivateFiles.CreateDirectory(folder);
             DiskSync.SyncDirectory(parent);
         }
     }
@@ -160,12 +160,28 @@ internal sealed class DirectoryLake(string directory) : ILakeFiles, IAsyncDispos
 
         try
         {
-            return await _threads.RunAsync($"{verb} {full}", () => work(full), cancellationToken);
+            return await _threads.RunAsync($"{verb} {full}", Work, cancellationToken);
         }
         catch (Exception failure) when (failure is StoreUnavailableException or StoreRefusedException)
         {
             // The words of a file system have no secret, so the table's status may show them.
             throw new LakeException(failure.Message, failure);
+        }
+
+        T Work()
+        {
+            CloseTable(full);
+            return work(full);
+        }
+    }
+
+    /// <summary>Closes the folder of a table to other users, who can read the files of an older lake.</summary>
+    private void CloseTable(string full)
+    {
+        var table = Path.Combine(_root, Path.GetRelativePath(_root, full).Split(Path.DirectorySeparatorChar)[0]);
+        if (table != full && _closedTables.TryAdd(table, true))
+        {
+            PrivateFiles.TryClose(table);
         }
     }
 }
