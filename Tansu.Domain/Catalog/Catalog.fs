@@ -368,7 +368,8 @@ module Catalog =
             if HistoryRules.isRecovery topic.Name state.History then
                 LimitCheck(Map.empty, Seq.empty)
             else
-                limitsOf state
+                // A copy keeps its records until the operator deletes it.
+                limitsOf { state with DefaultConfigs = PrefixLimits.withoutRetention state.DefaultConfigs }
 
         match
             FormatLevel.require HistoryRules.Level "Restoring a topic" state.Level,

@@ -51,6 +51,10 @@ module PrefixLimits =
     let private isRetention (name: string) =
         tryParseName name |> Option.exists (fst >> _.IsRetention)
 
+    /// Drops the limits on retention from the configurations of all brokers.
+    let withoutRetention (configs: Map<string, string>) =
+        configs |> Map.filter (fun name _ -> not (isRetention name))
+
     /// The definition of a configuration for which `isLimit` holds.
     let definitionOf (name: string) : ConfigDefinition = {
         Name = name

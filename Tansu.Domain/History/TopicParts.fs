@@ -128,6 +128,13 @@ module TopicParts =
         |> Array.filter (fun one -> (one.SharedPositions.Length > 0) = isShare)
         |> ofPositions facts.PresentGroup
 
+    /// `ReturnedAs` has the source's configs. Under their retention, a copy would lose the records that it recovers.
+    let private ofConfigs (facts: TopicReturn) = [
+        if isRenamed facts && not facts.UndoesDeletion then
+            for name in [ "retention.ms"; "retention.bytes" ] do
+                ReturnStep.SetConfig(name, "-1")
+    ]
+
     let private ofTable (facts: TopicReturn) =
         let source, name = facts.ReturnedFrom, facts.ReturnedAs.Name
         let hasTable = LakeRules.hasTable source
@@ -248,8 +255,7 @@ module TopicParts =
         match part with
         // `RestorePartitions` gives them to the shards.
         | TopicPart.Records -> []
-        // `ReturnedAs` has them.
-        | TopicPart.Configs -> []
+        | TopicPart.Configs -> ofConfigs facts
         // A partition takes any first sequence. Old sequences could make a new batch look like a retry.
         | TopicPart.Producers -> []
         // `Restoration.endTransactions` ends them before the records and the positions are read.

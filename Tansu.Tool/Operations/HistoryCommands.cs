@@ -112,7 +112,10 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
             + $"of which {SizeOf(topic.CopiedBytes)} {(execute ? "were" : "are")} copied");
         output.Line($"  configs: {Listed([.. topic.Configs.Select(static config => $"{config.Key}={config.Value}")])}");
         output.Line($"  groups with committed offsets: {Listed(topic.Groups)}");
-        output.Line("The topic has a new id, and its retention applies immediately.");
+        output.Line(topic.Configs.GetValueOrDefault("retention.ms") == "-1"
+            && topic.Configs.GetValueOrDefault("retention.bytes") == "-1"
+                ? "The topic has a new id, and keeps its records until you delete it or set a retention."
+                : "The topic has a new id, and its retention applies immediately.");
         Array.ForEach(topic.Warnings, warning => output.Line($"Warning: {warning}"));
         if (time is not null && name != source && topic.Groups.Length > 0)
         {

@@ -26,7 +26,9 @@ function confirmPlan(action, parameters, plan) {
             fact('Size', `${bytes(plan.bytes)}${copied}`),
             fact('Settings', listed(Object.entries(plan.configs).map(pair => pair.join('=')))),
             fact('Groups with restored offsets', listed(plan.groups))),
-        element('p.banner.warning', 'The topic gets a new id, and its retention applies immediately.'),
+        element('p.banner.warning', plan.configs['retention.ms'] === '-1' && plan.configs['retention.bytes'] === '-1'
+            ? 'The topic gets a new id, and keeps its records until you delete it or set a retention.'
+            : 'The topic gets a new id, and its retention applies immediately.'),
         ...plan.warnings.map(warning => element('p.banner.warning', warning)),
         work,
     ], action, async () => {

@@ -115,7 +115,15 @@ let private partitions = [
         for limit in [ others, "0"; others, "3"; "tansu.max.retention.ms", "1000" ] do
             let state = after (limited [ limit ] before) (DeleteTopics [| ByName "old" |])
 
-            for name, isAccepted in [ "old", true; HistoryRules.nameOfReplaced "old" old.Id, true; "copy", false ] do
+            // A copy keeps its records, so only the limits on partitions apply to it.
+            let acceptsCopy = fst limit <> others
+
+            for name, isAccepted in
+                [
+                    "old", true
+                    HistoryRules.nameOfReplaced "old" old.Id, true
+                    "copy", acceptsCopy
+                ] do
                 let restored = { old with Id = topicId 7; Name = name }
                 let begun = after state (BeginRestore(restored, "", false))
                 let finished = after begun (FinishRestore(restored, old.Id, [||], ""))

@@ -87,6 +87,12 @@ let private restoring broker =
     Expect.stringContains (refuse broker line) "Choose another name with --as" "the name is taken"
     tell broker $"{line} --as before --execute" |> ignore
     Expect.equal (read broker "before", read broker "visits") ([ 0..7 ], [ 8..9 ]) "as before the audit entry"
+
+    Expect.isMatch
+        (tell broker "config get --topic before")
+        @"(?ms)^retention\.bytes +-1 .*^retention\.ms +-1 "
+        "the copy keeps its records"
+
     Expect.isMatch (tell broker "topic restore visits --at now --as x") @"with --at \S+Z --execute" "a fixed time"
 
     tell broker "group reset-offsets counter --topic visits:0 --to-latest --execute"
