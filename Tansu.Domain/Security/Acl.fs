@@ -152,6 +152,53 @@ module Acl =
         else
             validateHost entry.Host
 
+    let private hasOuterSpace (text: string) = text <> text.Trim()
+
+    let private findInertName (resource: ResourcePattern) =
+        let name = resource.Name
+
+        if name = Wildcard && resource.Pattern = PatternType.Literal then
+            None
+        elif name = Wildcard then
+            Some "the prefix * is not a wildcard; for all names, use * without a prefix"
+        elif name.Contains '*' then
+            Some $"the * in '{name}' is not a wildcard; omit it, and use --prefixed or 'pattern: prefixed'"
+        elif hasOuterSpace name then
+            Some $"the name '{name}' begins or ends with a space"
+        // Subjects are authorized as topics, and may have colons and slashes.
+        elif
+            resource.Type = ResourceType.Topic
+            && name.AsSpan().ContainsAny(" ?,;[]^|\\\"'".AsSpan())
+        then
+            Some $"no topic can be named '{name}'; a rule has one name or prefix, not a list or a pattern"
+        else
+            None
+
+    let private findInertPrincipal (principal: string) =
+        match principal.Split(':', 2) with
+        | _ when principal = Everybody -> None
+        | [| "User" | "Group"; name |] when name = "" || hasOuterSpace name ->
+            Some $"the name in '{principal}' is empty, or begins or ends with a space"
+        // A certificate's subject can be CN=*.example.com.
+        | [| "User" | "Group"; name |] when name.Contains '*' && not (name.Contains '=') ->
+            Some $"the * in '{principal}' is not a wildcard; only {Everybody} matches several users"
+        | [| "User" | "Group"; _ |] -> None
+        | _ -> Some $"the principal '{principal}' must begin with User: or Group: (case-sensitive)"
+
+    /// Says why an ACL that Kafka accepts would never match a request. As a Deny rule, it would deny nothing.
+    let findInert (acl: Acl) =
+        let host = acl.Entry.Host
+
+        findInertName acl.Resource
+        |> Option.orElse (findInertPrincipal acl.Entry.Principal)
+        |> Option.orElse (
+            if host = Wildcard || isRange host || (tryAddress host).IsSome then
+                None
+            else
+                Some $"the host '{host}' is not an IP address, a CIDR range or *"
+        )
+        |> Option.map (fun reason -> $"this ACL would never match: {reason}")
+
     /// Whether a pattern covers the resource with this name.
     let covers (name: string) (pattern: ResourcePattern) =
         match pattern.Pattern with

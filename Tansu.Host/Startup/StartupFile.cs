@@ -20,7 +20,6 @@ internal sealed class StartupFile(ClusterFile file)
     /// <exception cref="ClusterFileException">The cluster rejects an entry.</exception>
     public async Task ApplyAsync(BrokerCore broker, CatalogState first, ImportedState? imported)
     {
-        file.Warnings.ForEach(warning => broker.Log.Warning("{Warning:l}", warning));
         var (changes, spec) = (new StartupChanges(broker, BrokerFlags.Apply.Name, first), file.Spec);
         var ofKafka = Array.ConvertAll(imported?.MissingTopics ?? [], static topic => topic.Name);
         var topicSpecs = Array.FindAll(spec.TopicSpecs, topic =>

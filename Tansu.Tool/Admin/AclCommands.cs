@@ -41,6 +41,10 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
         _ => throw new ArgumentOutOfRangeException(nameof(task)),
     };
 
+    /// <summary>Says why one of these ACLs would never match; null if all of them can.</summary>
+    public static string? FindInert(Acl[] acls) =>
+        acls.Select(static acl => AclModule.findInert(acl)?.Value).OfType<string>().FirstOrDefault();
+
     private async Task CreateAsync(AclChoice choice, CancellationToken cancellationToken)
     {
         Acl[] acls =
@@ -52,6 +56,11 @@ internal sealed class AclCommands(KafkaClient client, CommandOutput output)
                    new ResourcePattern(TypeOf(grant.Kind), grant.Name, choice.IsPrefixed ? PatternType.Prefixed : PatternType.Literal),
                    new AclEntry(principal, host, OperationOf(grant.Operation), choice.IsDenied ? PermissionType.Deny : PermissionType.Allow)),
         ];
+        if (FindInert(acls) is { } reason)
+        {
+            throw new KafkaClientException(reason, isRetriable: false);
+        }
+
         await ConfirmIfFirstAsync(cancellationToken);
         Write(await _admin.CreateAclsAsync(Array.ConvertAll(acls, ClientValues.ToBinding), cancellationToken), "created");
     }

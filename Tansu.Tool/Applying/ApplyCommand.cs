@@ -27,7 +27,6 @@ internal sealed class ApplyCommand(KafkaClient client, CommandOutput output, Can
         var changes = ChangesOf(plan).ToList();
         var warnings = plan.DriftedTopics.SelectMany(
             WarningsOf, (drift, warning) => $"{file.PlaceOf(drift.Wanted.SpecName)}: {warning}").ToList();
-        warnings.AddRange(file.Warnings);
         warnings.AddRange(InheritanceWarning(file, inherited));
         if (plan.Missing.AclSpecs.Length > 0 && await new AclCommands(client, output).IsOpenAsync(token))
         {

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Net;
 using Microsoft.FSharp.Collections;
 using Microsoft.FSharp.Core;
 using Tansu.Client;
@@ -54,9 +53,6 @@ internal sealed class ClusterFile
 
     /// <summary>The contents.</summary>
     public ClusterSpec Spec { get; }
-
-    /// <summary>The entries that are valid, but probably do not mean what their author intended.</summary>
-    public List<string> Warnings { get; } = [];
 
     /// <summary>Reads the file that a flag or command names.</summary>
     /// <exception cref="ClusterFileException">The file is unreadable or invalid.</exception>
@@ -183,20 +179,12 @@ internal sealed class ClusterFile
             var operation = Choice<Operation>(operations, "operation", word);
             var acl = new Acl(resource, new AclEntry(principal, host, operation, permission));
             Valid(node, AclModule.validate(acl));
+            if (AclModule.findInert(acl) is { } inert)
+            {
+                throw node.Error(inert.Value);
+            }
+
             _acls.TryAdd(acl, node);
-        }
-
-        // Kafka accepts such ACLs too, so an export may contain them.
-        if (resource.Name.Contains('*') && resource is not { Name: AclModule.Wildcard, Pattern: PatternType.Literal })
-        {
-            Warnings.Add(
-                $"{node.Place}: the * in '{resource.Name}' is not a wildcard. "
-                + "To match a prefix, omit the * and set 'pattern: prefixed'");
-        }
-
-        if (host != AclModule.Wildcard && !IPAddress.TryParse(host.Split('/')[0], out _))
-        {
-            Warnings.Add($"{node.Place}: host '{host}' matches no client; use an IP address");
         }
     }
 

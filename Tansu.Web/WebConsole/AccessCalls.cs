@@ -31,6 +31,11 @@ internal sealed class AccessCalls(
     public async Task CreateAclsAsync(KafkaClient client, CancellationToken cancellationToken)
     {
         var acls = AclsOf(request);
+        if (AclCommands.FindInert(Array.ConvertAll(acls, ClientValues.ToAcl)) is { } reason)
+        {
+            throw new FormatException(reason);
+        }
+
         if (request.Parameter("confirmed") != "true" && WarningOfFirstAcl() is { } warning)
         {
             throw new ConsoleException("409 Conflict", warning);

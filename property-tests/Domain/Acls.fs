@@ -329,4 +329,44 @@ let private keeping =
         let none = Array.fold (apply RemoveAcls) left acls
         Expect.isTrue none.Security.Acls.IsEmpty "no pattern without an ACL"
 
-let tests = testList "permissions" [ judging; creating; keeping; laws ]
+let private inert =
+    testCase "an ACL that would never match is found, although Kafka accepts it"
+    <| fun () ->
+        let usual = topicAcl "hr.pay" PatternType.Literal Operation.Read PermissionType.Deny
+        let named name = { usual with Resource.Name = name }
+        let prefix name = { named name with Resource.Pattern = PatternType.Prefixed }
+        let group name = { named name with Resource.Type = ResourceType.Group }
+        let user name = { usual with Entry.Principal = name }
+        let host name = { usual with Entry.Host = name }
+
+        for acl in
+            List.map named [ "hr.*"; "hr.?"; "a,b"; " a"; "a b"; "^hr" ]
+            @ List.map prefix [ "*"; "hr.*" ]
+            @ List.map group [ "shop-*"; "shop " ]
+            @ List.map user [
+                "user:anna"
+                "User:anna "
+                "User: anna"
+                "User:"
+                "User:svc-*"
+                "Group:*"
+                "Role:a"
+            ]
+            @ List.map host [ "localhost"; "10.0.0.*"; "10.1"; " 10.0.0.1"; "::ffff:10.0.0.1" ] do
+            Expect.isOk (Acl.validate acl) $"{acl.Resource.Name} {acl.Entry.Principal} {acl.Entry.Host}"
+            Expect.isSome (Acl.findInert acl) $"{acl.Resource.Name} {acl.Entry.Principal} {acl.Entry.Host}"
+
+        for acl in
+            List.map named [ "*"; "hr.pay"; "google/type/date.proto"; "com.example.Outer$Inner" ]
+            @ List.map prefix [ "hr."; ":.eu:ads." ]
+            @ List.map group [ "*"; "my group, [1]" ]
+            @ List.map user [
+                "User:*"
+                "Group:ops"
+                "User:CN=*.example.com, O=A"
+                "User:system:serviceaccount:a"
+            ]
+            @ List.map host [ "10.0.0.1"; "10.0.0.0/8"; "::1"; "0:0:0:0:0:0:0:1" ] do
+            Expect.isNone (Acl.findInert acl) $"{acl.Resource.Name} {acl.Entry.Principal} {acl.Entry.Host}"
+
+let tests = testList "permissions" [ judging; creating; inert; keeping; laws ]

@@ -80,17 +80,15 @@ let private reading = [
                 File.WriteAllText($"{scratch.Path}/f", text.ReplaceLineEndings "\r\n", encoding)
                 Expect.equal (ClusterFile.Read("apply", $"{scratch.Path}/f").Spec) expected text
 
-    testCase "an ACL that cannot match as intended causes a warning"
+    testCase "an ACL that can never match is rejected"
     <| fun () ->
-        for resource, count in
-            [
-                "pay*", 1
-                "'*', pattern: prefixed", 1
-                "t, host: web1", 1
-                "'*', host: '::1'", 0
-            ] do
-            let file = ClusterFile("f", reader.Replace("topic: t", $"topic: {resource}"))
-            Expect.hasLength file.Warnings count resource
+        let read resource () =
+            ClusterFile("f", reader.Replace("topic: t", $"topic: {resource}")) |> ignore
+
+        for resource in [ "pay*"; "'*', pattern: prefixed"; "t, host: web1" ] do
+            Expect.throwsC (read resource) (_.Message >> has [ "f:"; "would never match" ])
+
+        read "'*', host: '::1'" ()
 
     testCase "an error names its line"
     <| fun () ->
