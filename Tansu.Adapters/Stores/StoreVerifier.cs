@@ -56,10 +56,24 @@ public static class StoreVerifier
     /// <param name="cancellationToken">Abandons the check. The scratch log may then stay.</param>
     /// <exception cref="StoreRefusedException">The store broke a promise, which the message names.</exception>
     /// <exception cref="StoreUnavailableException">The store did not answer, so the check has no result.</exception>
-    public static Task VerifyAsync(IStore store, int rounds, StorePatience patience, CancellationToken cancellationToken)
+    public static async Task VerifyAsync(
+        IStore store, int rounds, StorePatience patience, CancellationToken cancellationToken)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(rounds, 1);
-        return RunAsync(store, rounds, Writers, waitsForCleanUp: true, patience, cancellationToken);
+        await RunAsync(store, rounds, Writers, waitsForCleanUp: true, patience, cancellationToken)
+            .ConfigureAwait(false);
+        RequireLasting(store);
+    }
+
+    /// <summary>Rejects a store whose settings would lose records. An earlier write has revealed them.</summary>
+    internal static void RequireLasting(IStore store)
+    {
+        foreach (var bucket in store.Buckets)
+        {
+            bucket.RequireNoExpiry();
+        }
+
+        store.Standbys?.RequireSynchronous();
     }
 
     /// <summary>
@@ -132,7 +146,8 @@ public static class StoreVerifier
         }
     }
 
-    private static string ScratchName() => ScratchPrefix + Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
+    /// <summary>Makes a name for a scratch log or object.</summary>
+    internal static string ScratchName() => ScratchPrefix + Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
 
     private static async Task RunAsync(
         IStore store,

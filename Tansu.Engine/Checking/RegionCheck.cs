@@ -67,7 +67,8 @@ internal sealed class RegionCheck
         var known = await ListAsync(cancellationToken);
         if (!known.HasSelf
             && known.Unchecked.FirstOrDefault() is { } other
-            && await FindUnsafeLocationAsync(cancellationToken) is { } reason)
+            && await _options.Patience.RunAsync(
+                () => FindUnsafeLocationAsync(mustKnow: true, cancellationToken), cancellationToken) is { } reason)
         {
             throw Unsafe(await ReadRackAsync(other, cancellationToken), _rack, reason);
         }
@@ -196,15 +197,15 @@ internal sealed class RegionCheck
     }
 
     /// <summary>Returns the reason if the bucket says that it is unsafe across regions.</summary>
-    private async Task<string?> FindUnsafeLocationAsync(CancellationToken cancellationToken) =>
-        await ((IScratchLogs)_store).FindUnsafeLocationAsync(_rack, cancellationToken) is { } location
+    private async Task<string?> FindUnsafeLocationAsync(bool mustKnow, CancellationToken cancellationToken) =>
+        await ((IScratchLogs)_store).FindUnsafeLocationAsync(_rack, mustKnow, cancellationToken) is { } location
             ? $"a {location} bucket of Tigris is not strongly consistent across regions"
             : null;
 
     /// <summary>Acts on the bucket's location, now that another rack is live. Returns whether it is unsafe.</summary>
     private async Task<bool> RejectByLocationAsync(Peers? peers, string other, CancellationToken stopping)
     {
-        if (await FindUnsafeLocationAsync(stopping) is not { } reason)
+        if (await FindUnsafeLocationAsync(mustKnow: false, stopping) is not { } reason)
         {
             return false;
         }

@@ -137,6 +137,7 @@ public sealed class Cluster : IAsyncDisposable
         {
             OnResumed = Transactions.CountSuspension,
         };
+        DatabaseStandbys = store.Standbys;
         _buckets = () => store.Buckets.Concat(Standby?.Store?.Buckets ?? []);
         RecordedStandby = new(store, _runner, mayNeglect: options is { Stores: null, IsReadOnly: false }, options);
         Task<IEnumerable<Remain>> FindStandbysAsync() => RecordedStandby.FindRemainsAsync(options.Stores?.Other);
@@ -260,6 +261,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <summary>The settings of the buckets of all stores, including the standby.</summary>
     public IEnumerable<BucketPolicies> Buckets => _buckets();
+
+    /// <inheritdoc cref="IStore.Standbys"/>
+    public PostgresStandbys? DatabaseStandbys { get; }
 
     /// <summary>The id of the store; zero unless it was created as a standby.</summary>
     public Guid StoreId { get; }

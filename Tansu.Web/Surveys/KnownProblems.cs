@@ -118,6 +118,7 @@ internal static class KnownProblems
             "lifecycle",
             BucketPolicies.ExpiryRemedy,
             () => cluster.Buckets.Select(static bucket => bucket.Expiry).OfType<string>().FirstOrDefault());
+        problems.Add("replication", PostgresStandbys.Remedy, () => cluster.DatabaseStandbys?.Risk);
 
         AddRequests(problems, "data-store", "Reads from the data store", cluster.DataStoreMonitor?.Reads);
         AddRequests(problems, "data-store", "Writes to the data store", cluster.DataStoreMonitor?.Writes);

@@ -17,7 +17,8 @@ internal interface IScratchLogs
     /// Asks for the bucket's location type if the rack is a region of Fly. Returns it if it is not consistent across
     /// regions; null if it is, or if the server does not say.
     /// </summary>
-    Task<string?> FindUnsafeLocationAsync(string rack, CancellationToken cancellationToken);
+    /// <exception cref="StoreException">The type is required, and Tigris or an outage withholds it.</exception>
+    Task<string?> FindUnsafeLocationAsync(string rack, bool mustKnow, CancellationToken token);
 
     /// <summary>Opens a log whose name was never used, without looking for existing entries.</summary>
     IEventLog OpenScratch(string name);

@@ -37,6 +37,9 @@ public interface IStore : IAsyncDisposable
     /// <summary>The settings of the buckets that hold this store.</summary>
     IEnumerable<BucketPolicies> Buckets => [];
 
+    /// <summary>The standbys of the database that holds this store; null for other stores.</summary>
+    PostgresStandbys? Standbys => null;
+
     /// <summary>The data store, with the objects that are not in <see cref="FirstBlobs"/>; null if none.</summary>
     DataStoreConnection? Data => null;
 

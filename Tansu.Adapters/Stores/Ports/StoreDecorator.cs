@@ -23,6 +23,9 @@ public abstract class StoreDecorator(IStore inner) : IStore, ILogSignal
     public virtual IEnumerable<BucketPolicies> Buckets => inner.Buckets;
 
     /// <inheritdoc/>
+    public PostgresStandbys? Standbys => inner.Standbys;
+
+    /// <inheritdoc/>
     public virtual IBlobStore? Marks => inner.Marks;
 
     /// <inheritdoc/>

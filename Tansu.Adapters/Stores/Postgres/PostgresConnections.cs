@@ -74,6 +74,9 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// <summary>Reports the publications that are created while the store is open; null to report none.</summary>
     public required PostgresPublications? Publications { get; init; }
 
+    /// <summary>Finds the standbys that connect while the store is open.</summary>
+    public required PostgresStandbys Standbys { get; init; }
+
     /// <summary>The store's share of the server's connections.</summary>
     public PostgresQuota Quota { get; }
 
@@ -429,6 +432,7 @@ internal sealed class PostgresConnections : IAsyncDisposable
     private async Task<int> LookAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
     {
         var size = await Quota.CountAsync(server, connection, token).ConfigureAwait(false);
+        await Standbys.CheckAsync(connection, token).ConfigureAwait(false);
         if (Publications is not null)
         {
             await Publications.CheckIfDueAsync(connection, token).ConfigureAwait(false);

@@ -22,6 +22,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
         PostgresFound found,
         PostgresProcess process,
         PostgresPublications? publications,
+        PostgresStandbys standbys,
         StoreOptions options)
     {
         _options = options;
@@ -29,6 +30,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
         {
             Guard = new PostgresGuard(settings.Description, process, options.EndsAtFailover),
             Publications = publications,
+            Standbys = standbys,
         };
         _announcer = new LogAnnouncer(_connections, options.OnNotice);
         _listener = new LogListener(_connections, OpenLogNames, _announcer, options.OnNotice);
@@ -58,6 +60,9 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
 
     /// <inheritdoc/>
     public IBlobStore? Marks => Blobs;
+
+    /// <inheritdoc/>
+    public PostgresStandbys Standbys => _connections.Standbys;
 
     /// <inheritdoc cref="PostgresGuard.Timeline"/>
     public long Timeline => _connections.Guard.Timeline;
@@ -112,8 +117,14 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
                     : null;
                 var connection = await source.OpenAsync(limit.Token).ConfigureAwait(false);
                 await using var closing = connection.ConfigureAwait(false);
+                var standbys = new PostgresStandbys(settings);
                 var (sharesSessions, process) = await connection.RunAsync(
-                    (open, own) => PostgresSchema.PrepareAsync(open, settings, found.Host, options, publications, own),
+                    async (open, own) =>
+                    {
+                        await standbys.CheckAsync(open, own).ConfigureAwait(false);
+                        return await PostgresSchema.PrepareAsync(open, settings, found.Host, options, publications, own)
+                            .ConfigureAwait(false);
+                    },
                     limit.Token).ConfigureAwait(false);
 
                 // Report these only after a success, because a start may repeat the opening many times.
@@ -132,7 +143,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
                 }
 
                 found = found with { SharesSessions = sharesSessions };
-                return new PostgresStore(settings, found, process, publications, options);
+                return new PostgresStore(settings, found, process, publications, standbys, options);
             }
         }
         catch (Exception error) when (PostgresErrors.IsOfDriver(error) && !cancellationToken.IsCancellationRequested)
@@ -240,7 +251,7 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
     private static bool IsGone(Task<PostgresEventLog> opening) =>
         opening.IsCompleted && (!opening.IsCompletedSuccessfully || opening.GetAwaiter().GetResult().IsDisposed);
 
-    private static async Task<ReadOnlyMemory<byte>> GetOrCreateClusterAsync(
+    private async Task<ReadOnlyMemory<byte>> GetOrCreateClusterAsync(
         NpgsqlConnection connection,
         ReadOnlyMemory<byte> proposed,
         CancellationToken cancellationToken)
@@ -252,6 +263,8 @@ public sealed class PostgresStore : IStore, ILogSignal, IResettableStore
             return stored;
         }
 
+        await Standbys.CheckAsync(connection, cancellationToken).ConfigureAwait(false);
+        Standbys.RequireSynchronous();
         var command = connection.Command(
             $"INSERT INTO tansu_cluster (content) SELECT $1 WHERE {PostgresCommands.Durably} ON CONFLICT DO NOTHING",
             PostgresCommands.Parameter(proposed));

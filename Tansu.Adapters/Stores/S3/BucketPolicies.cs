@@ -30,6 +30,16 @@ public sealed class BucketPolicies(string name, StoreOptions options)
     public string? Expiry =>
         _expiry is { } known ? $"A lifecycle rule will delete objects of {name} ({known.Rule})." : null;
 
+    /// <summary>Rejects a bucket that has announced a rule.</summary>
+    /// <exception cref="StoreRefusedException">The bucket will delete objects.</exception>
+    internal void RequireNoExpiry()
+    {
+        if (Expiry is { } expiry)
+        {
+            throw new StoreRefusedException($"{expiry} {ExpiryRemedy}");
+        }
+    }
+
     internal void Observe(HttpRequestMessage request, HttpResponseMessage response)
     {
         if (Header("x-amz-version-id") is not (null or "" or "null") || Header("x-amz-delete-marker") == "true"

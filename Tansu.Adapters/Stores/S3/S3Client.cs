@@ -100,6 +100,9 @@ internal sealed class S3Client : IAsyncDisposable
     /// <inheritdoc cref="S3Http.Software"/>
     public string? Software => _http.Software;
 
+    private bool IsTigris => Settings is S3Settings { Provider.IsTigris: true }
+        || Software?.Contains("Tigris", StringComparison.OrdinalIgnoreCase) == true;
+
     public StoreOptions Options => _options;
 
     /// <summary>Limits the reads of logs that catch up, since a TLS handshake costs more than several reads.</summary>
@@ -330,8 +333,8 @@ internal sealed class S3Client : IAsyncDisposable
         }
     }
 
-    /// <inheritdoc cref="IObjectServer.FindUnsafeLocationAsync"/>
-    public async Task<string?> FindUnsafeLocationAsync(CancellationToken cancellationToken)
+    /// <inheritdoc cref="IScratchLogs.FindUnsafeLocationAsync"/>
+    public async Task<string?> FindUnsafeLocationAsync(bool mustKnow, CancellationToken cancellationToken)
     {
         try
         {
@@ -340,9 +343,25 @@ internal sealed class S3Client : IAsyncDisposable
         }
         catch (Exception error) when (!cancellationToken.IsCancellationRequested)
         {
-            // Other servers reject the request, and a key may lack the permission.
+            var reason = S3Errors.OneLine(error.Message);
+            var isFinal = error is InvalidDataException
+                || S3Errors.Classify(error) is S3Fault.Denied or S3Fault.NotImplemented or S3Fault.NoKey;
+            if (mustKnow && !isFinal)
+            {
+                throw S3Errors.Unavailable("Reading the bucket's location type for a new region", Settings, error);
+            }
+
+            if (mustKnow && IsTigris)
+            {
+                throw new StoreRefusedException(
+                    $"Tigris did not report the location type of {Settings.Holder} ({reason}), so a second region "
+                    + "could lose records. If `tigris buckets get` shows Single-region or Multi-region, set "
+                    + "BROKER_RACK to another name than the region's, which skips this check.", error);
+            }
+
+            // Other servers reject the request.
             Notice(
-                $"Skipping the check of the bucket's location type ({S3Errors.OneLine(error.Message)}). If this is a "
+                $"Skipping the check of the bucket's location type ({reason}). If this is a "
                 + "Global or Dual-region bucket of Tigris, run brokers in one region only (docs/guides/fly.md)");
             return null;
         }

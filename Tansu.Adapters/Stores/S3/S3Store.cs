@@ -1,4 +1,5 @@
 using System.Buffers;
+using Tansu.Adapters.Threads;
 using Tansu.Domain.Writers;
 
 namespace Tansu.Adapters.Stores;
@@ -169,6 +170,7 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
         }
 
         var noticing = NoticeRustTansuAsync(cancellationToken);
+        await RequireNoExpiryAsync(cancellationToken).ConfigureAwait(false);
         var content = S3Frame.Make(S3Kind.Cluster, 0, new ReadOnlySequence<byte>(proposed), ReadOnlySequence<byte>.Empty);
         for (var attempt = 0; attempt < MaxClusterAttempts; attempt++)
         {
@@ -295,9 +297,9 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     }
 
     // Other racks may be zones of one region, for which any location type is safe.
-    Task<string?> IScratchLogs.FindUnsafeLocationAsync(string rack, CancellationToken cancellationToken) =>
+    Task<string?> IScratchLogs.FindUnsafeLocationAsync(string rack, bool mustKnow, CancellationToken token) =>
         rack == _client.Settings.Variables.FlyRegion
-            ? _client.FindUnsafeLocationAsync(cancellationToken)
+            ? _client.FindUnsafeLocationAsync(mustKnow, token)
             : Task.FromResult<string?>(null);
 
     IEventLog IScratchLogs.OpenScratch(string name)
@@ -406,6 +408,27 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
         {
             return S3Errors.Classify(error) == S3Fault.NoKey ? null : throw S3Errors.AtOpen(_client.Settings, error);
         }
+    }
+
+    /// <summary>
+    /// Writes a scratch object, since the response announces a lifecycle rule. The cluster object cannot serve for
+    /// that: once it exists, the next start would find a cluster that must keep running.
+    /// </summary>
+    private async Task RequireNoExpiryAsync(CancellationToken cancellationToken)
+    {
+        var key = _client.Settings.Prefix + StoreVerifier.ScratchName();
+        try
+        {
+            await _client.PutAsync(key, new ReadOnlySequence<byte>("probe"u8.ToArray()), cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (StoreUnavailableException denied) when (denied.IsDenial)
+        {
+            throw S3Errors.AtOpen(_client.Settings, denied.InnerException!);
+        }
+
+        await _client.DeleteAsync([key], cancellationToken).Settled();
+        _client.Policies.RequireNoExpiry();
     }
 
     /// <summary>

@@ -17,6 +17,8 @@ public static class DataStoreVerifier
         {
             await patience.DoAsync(() => VerifyOnceAsync(store, store, cancellationToken), cancellationToken);
         }
+
+        StoreVerifier.RequireLasting(store);
     }
 
     /// <summary>
@@ -34,7 +36,7 @@ public static class DataStoreVerifier
 
     private static async Task VerifyOnceAsync(IStore writer, IStore store, CancellationToken cancellationToken)
     {
-        var name = "verify-" + Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
+        var name = StoreVerifier.ScratchName();
         var content = RandomNumberGenerator.GetBytes(ObjectBytes);
         var half = new byte[ObjectBytes / 2];
         await writer.Blobs.PutAsync(name, new ReadOnlySequence<byte>(content), cancellationToken);

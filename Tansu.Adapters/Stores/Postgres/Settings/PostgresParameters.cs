@@ -13,6 +13,7 @@ namespace Tansu.Adapters.Stores;
 internal sealed class PostgresParameters(Func<string, string?> variables)
 {
     public const int DefaultPoolSize = 16;
+    public const string AllowAsyncStandby = "allow_async_standby";
 
     private const int MaxPoolSize = 1000;
     private const int FewConnections = 4;
@@ -40,6 +41,7 @@ internal sealed class PostgresParameters(Func<string, string?> variables)
         ["maximum_pool_size"] = static (all, name, value) => all.Driver.MaxPoolSize = Number(name, value, 1, MaxPoolSize),
         ["connection_limit"] = SetConnectionLimit,
         ["pgbouncer"] = static (all, name, value) => all.SharesSessions = Switch(name, value),
+        [AllowAsyncStandby] = static (all, name, value) => all.AllowsAsyncStandby = Switch(name, value),
         ["keepalives"] = static (all, name, value) => all.Driver.TcpKeepAlive = Switch(name, value),
         ["keepalives_idle"] = static (all, name, value) => all.KeepAliveSeconds = Number(name, value, 0, MaxKeepAliveSeconds),
         ["keepalives_interval"] = static (all, name, value) => all.KeepAliveInterval = Number(name, value, 0, MaxKeepAliveSeconds),
@@ -191,6 +193,9 @@ internal sealed class PostgresParameters(Func<string, string?> variables)
 
     /// <summary>Whether a pooler lets connections share sessions; null if the broker has to find out.</summary>
     public bool? SharesSessions { get; private set; }
+
+    /// <summary>Whether the operator accepts that a failover of the database loses records.</summary>
+    public bool AllowsAsyncStandby { get; private set; }
 
     /// <summary>Seconds of silence after which a connection is tested; 0 for the system's choice.</summary>
     public int KeepAliveSeconds { get; private set; }

@@ -44,6 +44,7 @@ internal sealed partial class PostgresSettings
         Driver.SearchPath = Given(parameters.SearchPath);
         SearchPath = Driver.SearchPath ?? SearchPathOf(Driver.Options);
         SharesSessions = parameters.SharesSessions;
+        AllowsAsyncStandby = parameters.AllowsAsyncStandby;
         Notices = parameters.Notices;
         Hosts = HostsOf(parameters);
         var variables = new PostgresVariables(parameters, Hosts);
@@ -107,6 +108,9 @@ internal sealed partial class PostgresSettings
 
     /// <summary>Whether a pooler lets connections share sessions; null if the broker has to find out.</summary>
     public bool? SharesSessions { get; }
+
+    /// <inheritdoc cref="PostgresParameters.AllowsAsyncStandby"/>
+    public bool AllowsAsyncStandby { get; }
 
     /// <summary>The schemas of the tables; null for the server's choice.</summary>
     public string? SearchPath { get; }

@@ -58,12 +58,16 @@ internal sealed record S3Provider
     /// <summary>Whether the server allows only one write a second to an object (<see cref="S3KeyWrites"/>).</summary>
     public bool LimitsWritesOfAnObject { get; init; }
 
+    /// <summary>Whether buckets have a location type, on which the safety of several regions depends.</summary>
+    public bool IsTigris { get; init; }
+
     /// <summary>Tigris: the header asks the object's leading region to answer. Reads need it too.</summary>
     /// <remarks>
     /// Tigris no longer documents the header, so nothing is promised for it. It stays for clusters that already use a
     /// bucket of type Global from several regions.
     /// </remarks>
-    private static S3Provider Tigris => new() { Headers = [new("X-Tigris-Consistent", "true")], IsVirtualHosted = true };
+    private static S3Provider Tigris =>
+        new() { Headers = [new("X-Tigris-Consistent", "true")], IsVirtualHosted = true, IsTigris = true };
 
     /// <summary>DigitalOcean: the server calls the signature of a PUT wrong if it does not cover the content.</summary>
     private static S3Provider DigitalOcean => new() { SignsPayloads = true };

@@ -38,6 +38,7 @@ let private taken: (string * string * (PostgresSettings -> bool)) list = [
     "options", "-c search_path=x -c geqo=off", (fun it -> it.Driver.Options = "-c search_path=x -c geqo=off")
     "connect_timeout", "7", (fun it -> it.Driver.Timeout = 7)
     "maximum_pool_size", "5", (fun it -> it.Driver.MaxPoolSize = 5)
+    "allow_async_standby", "true", (fun it -> it.AllowsAsyncStandby)
     "pgbouncer", "true", (fun it -> it.SharesSessions = Nullable true)
     "keepalives", "1", (fun it -> it.Driver.TcpKeepAlive)
     "keepalives_idle", "30", (fun it -> it.Driver.TcpKeepAliveTime = 30)

@@ -322,7 +322,9 @@ let private others = [
     withFault
         "a cluster object whose writing is in doubt is read back"
         1
-        (fun request -> request.Method = HttpMethod.Put)
+        (fun request ->
+            request.Method = HttpMethod.Put
+            && request.RequestUri.AbsolutePath.EndsWith "/cluster")
         (answerAfterDoing 500 "InternalError")
         (fun store _ ->
             task {

@@ -45,6 +45,8 @@ type Verdict =
     | ServeAndSay of status: int * code: string
     /// Does what was asked, then closes the connection without an answer.
     | ServeAndClose
+    /// Does what was asked, and adds these headers to the response.
+    | ServeWith of headers: (string * string) list
     /// Sends this answer and does nothing.
     | Instead of HttpReply
 
@@ -427,6 +429,10 @@ type S3Mock(options: S3MockOptions) =
             | ServeAndClose ->
                 serve request |> ignore
                 return Close
+            | ServeWith added ->
+                match serve request with
+                | Reply(status, headers, body) -> return Reply(status, added @ headers, body)
+                | other -> return other
             | Instead reply -> return reply
         }
 

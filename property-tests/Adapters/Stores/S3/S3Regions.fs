@@ -196,6 +196,31 @@ let tests =
                 Expect.isFalse (List.contains "x/regions/passed" scene.Kept) "no pass is remembered"
             })
 
+        for name, status, server in [ "an outage", 500, "any"; "Tigris's denial", 403, "Tigris OS" ] do
+            scene $"a second region does not start without the bucket's location: {name}" true (fun scene ->
+                task {
+                    scene.IsOnFly <- true
+
+                    scene.Mock.Rule <-
+                        fun request ->
+                            if request.query.ContainsKey "metadata" then
+                                Refuse(status, "Failed")
+                            else
+                                ServeWith [ "Server", server ]
+
+                    let! first = scene.Start(0, "lhr", 9092, 30.0)
+                    do! first.LeaveAsync(TimeSpan.FromMinutes 1.0)
+                    let second = scene.Start(1, "syd", 9093, 30.0)
+                    let! _ = Task.WhenAny second
+                    Expect.stringContains $"{second.Exception}" "location type" "the reason"
+
+                    let writes =
+                        scene.Mock.Requests
+                        |> List.filter (fun one -> one.region = 1 && one.method = "PUT")
+
+                    Expect.isEmpty writes "the second region has written nothing"
+                })
+
         for name, isOnFly, status, metadata, unsafeType in locations do
             scene $"a second region is admitted or rejected by the location: {name}" true (fun scene ->
                 task {
