@@ -15,8 +15,6 @@ namespace Tansu.Broker.Handlers;
 internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
     : Handler<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>
 {
-    private readonly HalfChangedPasswords _halfChanged = new(broker.Logins.Users, broker.Log, broker.TimeProvider);
-
     private static readonly AlteredResult Repeated = new(ErrorCode.DuplicateResource, "A user credential cannot be altered twice in the same request");
 
     public override async ValueTask<AlterUserScramCredentialsResponse?> HandleAsync(
@@ -26,6 +24,8 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
         var denied = broker.Check(context, Operation.Alter, ResourceType.Cluster, null);
         var deletions = request.Deletions.Select(static deletion => new Change(deletion.Name, deletion.Mechanism, null));
         var upsertions = request.Upsertions.Select(static upsertion => new Change(upsertion.Name, upsertion.Mechanism, upsertion));
+
+        await broker.RenewCatalogAsync();
 
         // Submit the changes of all users at once, so that they share a commit.
         var results = await SideBySide.RunAsync(deletions.Concat(upsertions).GroupBy(static change => change.User, StringComparer.Ordinal), async user =>
@@ -53,14 +53,33 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
                 ScramKeys.OfSalted(mechanism, given.SaltedPassword.Span, given.Salt.ToArray(), given.Iterations).Credential)
             : default;
         var command = SecurityCommand.NewAlterCredential(change.User, (ScramVariant)change.Mechanism, credential);
+        var leftover = isRepeated ? null : FindLeftover(context, change.User, mechanism);
         var result = await broker.AlterAsync(context, CatalogCommand.NewAlterSecurity(command, isRepeated));
         if (result.Error != ErrorCode.None || isRepeated)
         {
             return result.Error != ErrorCode.None ? result : Repeated;
         }
 
-        _halfChanged.Note(change.User, mechanism, isDeleted: change.Upsertion is null);
-        return result;
+        return leftover is null ? result : await DeleteAsync(context, change.User, leftover);
+    }
+
+    /// <summary>
+    /// Finds the other mechanism, if Tansu has added it with the password that is now replaced or deleted. Tansu's own
+    /// clients change both mechanisms, one after the other.
+    /// </summary>
+    private ScramMechanism? FindLeftover(RequestContext context, string user, ScramMechanism changed)
+    {
+        var keys = broker.Logins.Users.KeysOf(user);
+        return keys.Length < 2 || context.ClientId is "tansu" or "tansu-console"
+            ? null
+            : Array.Find(keys, one => one.Mechanism != changed && one.Keys.AreOfSharedPassword).Mechanism;
+    }
+
+    private async Task<AlteredResult> DeleteAsync(RequestContext context, string user, ScramMechanism mechanism)
+    {
+        var command = SecurityCommand.NewAlterCredential(user, mechanism.Variant, default);
+        var result = await broker.AlterAsync(context, CatalogCommand.NewAlterSecurity(command, false));
+        return result.Error == ErrorCode.ResourceNotFound ? new AlteredResult(ErrorCode.None, null) : result;
     }
 
     /// <summary>The change of a user's credentials for one mechanism.</summary>

@@ -1,5 +1,6 @@
 using System.Numerics;
 using System.Security.Cryptography;
+using Tansu.Codec;
 using Tansu.Domain;
 
 namespace Tansu.Broker.Login;
@@ -13,7 +14,6 @@ namespace Tansu.Broker.Login;
 /// <param name="iterations">How often the password was hashed.</param>
 internal sealed class ScramKeys(byte[] salt, byte[] storedKey, byte[] serverKey, int iterations)
 {
-    private const int SaltBytes = 24;
     private const int KafkaSaltBytes = 17;
 
     private static ReadOnlySpan<byte> KafkaSaltDigits => "0123456789abcdefghijklmnopqrstuvwxyz"u8;
@@ -30,6 +30,10 @@ internal sealed class ScramKeys(byte[] salt, byte[] storedKey, byte[] serverKey,
     /// <summary>How often the password was hashed.</summary>
     public int Iterations => iterations;
 
+    /// <summary>Whether Tansu has derived the keys from a password that it set for both mechanisms.</summary>
+    public bool AreOfSharedPassword =>
+        iterations == ScramUserModule.LeastIterations && ScramSalt.IsForBothMechanisms(salt);
+
     /// <summary>The keys as the catalog has them.</summary>
     public ScramCredential Credential => new(salt, storedKey, serverKey, iterations);
 
@@ -43,10 +47,13 @@ internal sealed class ScramKeys(byte[] salt, byte[] storedKey, byte[] serverKey,
         mechanism.Sign(saltedPassword, "Server Key"u8),
         iterations);
 
-    /// <summary>Derives the keys from a password, with a random salt.</summary>
-    public static ScramKeys Of(ScramMechanism mechanism, string password)
+    /// <summary>Derives the keys from a password, which serves both mechanisms.</summary>
+    public static ScramKeys Of(ScramMechanism mechanism, string password) =>
+        Of(mechanism, password, ScramSalt.Create(isForOneMechanism: false));
+
+    /// <summary>Derives the keys from a password and a salt.</summary>
+    public static ScramKeys Of(ScramMechanism mechanism, string password, byte[] salt)
     {
-        var salt = RandomNumberGenerator.GetBytes(SaltBytes);
         return OfSalted(mechanism, mechanism.SaltPassword(password, salt, ScramUserModule.LeastIterations), salt, ScramUserModule.LeastIterations);
     }
 

@@ -18,6 +18,7 @@ internal sealed class UserDirectory(Func<CatalogState> catalog)
     private readonly byte[] _ownSecret = RandomNumberGenerator.GetBytes(32);
 
     private volatile Models? _models;
+    private volatile Dictionary<string, ScramUser> _rejected = [];
 
     /// <summary>Whether no user has keys.</summary>
     public bool IsEmpty => catalog().Security.Users.IsEmpty;
@@ -30,17 +31,23 @@ internal sealed class UserDirectory(Func<CatalogState> catalog)
     public (ScramMechanism Mechanism, ScramKeys Keys)[] KeysOf(string user) =>
     [
         .. from mechanism in ScramMechanism.All
-           let keys = Find(user, mechanism)
+           let keys = FindStored(user, mechanism)
            where keys is not null
            select (mechanism, keys),
     ];
 
-    /// <summary>Finds the keys of a user's newest password; null if there is no such user.</summary>
+    /// <summary>Rejects the logins of these users on this broker, until they get a new password.</summary>
+    public void Reject(IEnumerable<string> users) =>
+        _rejected = users.ToDictionary(static user => user, user => Security.user(user, catalog().Security));
+
+    /// <summary>Finds the keys of a user's newest password; null if no such user may log in.</summary>
     public (ScramMechanism Mechanism, ScramKeys Keys)? FindNewest(string user)
     {
         var keys = KeysOf(user);
         var newest = Security.user(user, catalog().Security).NewestVariant;
-        return keys.Length == 0 ? null : keys.FirstOrDefault(one => newest.IsSome && one.Mechanism.Variant == newest.Value, keys[0]);
+        return keys.Length == 0 || IsRejected(user)
+            ? null
+            : keys.FirstOrDefault(one => newest.IsSome && one.Mechanism.Variant == newest.Value, keys[0]);
     }
 
     /// <summary>Finds the secret that signs a user's logins over HTTP; null if there is no such user.</summary>
@@ -51,9 +58,9 @@ internal sealed class UserDirectory(Func<CatalogState> catalog)
     public byte[]? FindSigningSecret(string user) =>
         FindNewest(user) is var (_, keys) ? [.. keys.ServerKey, .. SecretOf(catalog().Security)] : null;
 
-    /// <summary>Finds a user's keys; null if there are none for this mechanism.</summary>
+    /// <summary>Finds a user's keys; null if the user cannot log in with this mechanism.</summary>
     public ScramKeys? Find(string user, ScramMechanism mechanism) =>
-        Security.user(user, catalog().Security).Credentials.TryGetValue(mechanism.Variant, out var stored) ? ScramKeys.OfStored(stored) : null;
+        IsRejected(user) ? null : FindStored(user, mechanism);
 
     /// <summary>
     /// Creates keys for a user who has none, which no password matches. They have the form of another user's, since
@@ -74,6 +81,15 @@ internal sealed class UserDirectory(Func<CatalogState> catalog)
         var like = models.Users.Where(one => one.Keys.Any(key => key.Mechanism == mechanism)).DefaultIfEmpty().MinBy(one => unchecked(one.Number - number)).Keys;
         return ScramKeys.Decoy(mechanism, user, models.Secret, like is null ? Nobodys : like.First(key => key.Mechanism == mechanism).Keys);
     }
+
+    private ScramKeys? FindStored(string user, ScramMechanism mechanism) =>
+        Security.user(user, catalog().Security).Credentials.TryGetValue(mechanism.Variant, out var stored)
+            ? ScramKeys.OfStored(stored)
+            : null;
+
+    /// <summary>A user stays rejected while any of the old credentials is left.</summary>
+    private bool IsRejected(string user) => _rejected.TryGetValue(user, out var rejected)
+        && Security.user(user, catalog().Security).Credentials.Values.Any(rejected.Credentials.Values.Contains);
 
     private byte[] SecretOf(SecurityState security) => security.DecoySecret.Length > 0 ? security.DecoySecret : _ownSecret;
 

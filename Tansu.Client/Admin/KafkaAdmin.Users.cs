@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Upsertion = Tansu.Codec.Messages.AlterUserScramCredentialsRequest.ScramCredentialUpsertion;
 using User = Tansu.Codec.Messages.DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult;
@@ -13,7 +14,6 @@ internal sealed partial class KafkaAdmin
     private static readonly sbyte[] ScramMechanisms = [1, 2];
 
     private const int Iterations = 4096;
-    private const int SaltBytes = 24;
 
     /// <summary>Describes users with their mechanisms.</summary>
     /// <param name="names">The users; empty for all.</param>
@@ -38,7 +38,7 @@ internal sealed partial class KafkaAdmin
         foreach (var mechanism in ScramMechanisms)
         {
             // A request may change each user only once.
-            outcomes = await SetPasswordAsync(name, mechanism, password, cancellationToken);
+            outcomes = await SetPasswordAsync(name, mechanism, password, isSeparate: false, cancellationToken);
             if (outcomes[0].Error is not null)
             {
                 break;
@@ -50,9 +50,9 @@ internal sealed partial class KafkaAdmin
 
     /// <summary>Sets a user's password for the variant of SCRAM that has this number.</summary>
     public Task<Outcome<string>[]> SetPasswordAsync(
-        string name, sbyte mechanism, string password, CancellationToken cancellationToken)
+        string name, sbyte mechanism, string password, bool isSeparate, CancellationToken cancellationToken)
     {
-        var salt = RandomNumberGenerator.GetBytes(SaltBytes);
+        var salt = ScramSalt.Create(isSeparate);
         var (hash, length) = mechanism == 1 ? (HashAlgorithmName.SHA256, 32) : (HashAlgorithmName.SHA512, 64);
         var upsertion = new Upsertion
         {

@@ -173,6 +173,9 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
         else
             Novelty.Unchanged
 
+    let formattedUser name =
+        Fingerprints.make "formatted user" name ""
+
     let absentKeys (decisions: seq<StartupDecision>) =
         set recorded.Keys
         - set (decisions |> Seq.collect _.EntryFingerprints |> Seq.map _.SettingKey)
@@ -326,6 +329,32 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
             IsOvertaken = Security.user name first.Security <> Security.user name state.Security
             ReplacesCommand = List.tryLast byBroker = Some false || mayBeOutdated
         }
+
+    /// Notes a user that was given when the store was formatted. As in Kafka, such a user outlives its setting.
+    member _.OfFormattedUser(name: string) = {
+        StartupVerdict = StartupVerdict.Present
+        EntryFingerprints = [ formattedUser name ]
+        IsOutdated = false
+    }
+
+    /// The users that an earlier start had in its settings, and that are not among `names`. A user whom a command has
+    /// created or changed belongs to the operator.
+    member _.RemovedUsers(names: seq<string>) = [|
+        for name in set state.Security.Users.Keys - set names do
+            if
+                recorded.ContainsKey (Fingerprints.make "user" name "").SettingKey
+                && not (recorded.ContainsKey (formattedUser name).SettingKey)
+                && userChanges.TryFind name |> Option.forall List.last
+            then
+                name
+    |]
+
+    /// The defaults for topic configs that are not among `names`, and still have the value of the last start.
+    member _.RemovedDefaults(names: seq<string>) = [|
+        for KeyValue(name, value) in state.DefaultConfigs do
+            if not (Seq.contains name names) && isLast (Fingerprints.make "config" name value) then
+                name
+    |]
 
     /// The ACLs that have left the flag but still grant access, as after a restore to a time before their deletion.
     member _.LeftoverAcls(decisions: seq<StartupDecision>) =

@@ -94,7 +94,10 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
 
             var variant = line.StartsWith(ScramMechanism.Sha256.Name, StringComparison.Ordinal) ? sha256 : sha512;
             variant[name] = password;
-            users[name] = new(sha256.GetValueOrDefault(name, password), sha512.GetValueOrDefault(name, password));
+            users[name] = new(sha256.GetValueOrDefault(name, password), sha512.GetValueOrDefault(name, password))
+            {
+                IsFormatted = true,
+            };
         }
 
         return users;

@@ -1,5 +1,4 @@
 using Tansu.Broker.Core;
-using Tansu.Broker.Login;
 using Tansu.Broker.Requests;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
@@ -18,15 +17,24 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
     /// <summary>The topics that <see cref="CreateTopicsAsync"/> would create.</summary>
     public NewTopic[] MissingTopics => Array.FindAll(import.Topics, topic => broker.Topics.Find(topic.Name) is null);
 
+    /// <inheritdoc cref="ImportedUsers.RejectRemoved"/>
+    public void RejectRemovedUsers()
+    {
+        if (import.Users is { } users)
+        {
+            new ImportedUsers(broker, users, _changes).RejectRemoved();
+        }
+    }
+
     /// <summary>Stores the topic defaults and the users.</summary>
     public async Task StoreAsync()
     {
         WarnOfOtherId();
-        WarnOfLeftovers();
         await StoreDefaultsAsync();
+        WarnOfLeftovers();
         if (import.Users is { } users)
         {
-            await StoreUsersAsync(users);
+            await new ImportedUsers(broker, users, _changes).StoreAsync();
         }
 
         await _changes.RecordAsync(hasUsers: import.Users is not null);
@@ -63,7 +71,7 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
         }
     }
 
-    /// <summary>In Kafka, removing a variable restores the default. Here the stored value keeps deleting.</summary>
+    /// <summary>Reports the stored defaults that come from a command, or from settings that are long gone.</summary>
     private void WarnOfLeftovers()
     {
         foreach (var (name, value) in broker.Cluster.Catalog.DefaultConfigs)
@@ -112,6 +120,7 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
             }
         }
 
+        changes.AddRange(RemovalsOfDefaults());
         if (changes.Count > 0)
         {
             await _changes.SubmitAsync(
@@ -119,43 +128,25 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
         }
     }
 
-    private static string CommandToSet(string config, string? value) =>
-        "tansu config set --broker default " + ShellWords.Quote($"{BrokerNameOf(config)}={value}");
-
-    private async Task StoreUsersAsync(Dictionary<string, UserPasswords> users)
+    /// <summary>As in Kafka, a default goes with its setting, unless the cluster would then delete more.</summary>
+    private IEnumerable<ConfigChange> RemovalsOfDefaults()
     {
-        var stored = broker.Logins.Users;
-        var commands = new List<SecurityCommand>();
-        foreach (var (name, passwords) in users)
+        foreach (var name in _changes.Settings.RemovedDefaults(import.TopicDefaults.Keys))
         {
-            var differing = ScramMechanism.All
-                .Where(one => stored.Find(name, one)?.Match(one, passwords.Of(one)) != true).ToList();
-            var decision = _changes.Settings.OfUser(
-                name,
-                hasPassword: differing.Count == 0,
-                salt => ScramMechanism.Sha256.SaltPassword(passwords.Joined, salt, ScramUserModule.LeastIterations));
-            var remedy = $"tansu user create {ShellWords.Quote(name)}";
-            if (_changes.Note(decision, $"the password of user {name}", (remedy, remedy)))
+            var value = TopicConfig.effective(name, broker.Cluster.Catalog.DefaultConfigs);
+            if (Provisioning.deletesMore(name, value, TopicConfig.tryFind(name)!.Value.Default))
             {
-                commands.AddRange(differing.Select(mechanism => SecurityCommand.NewAlterCredential(
-                    name, mechanism.Variant, ScramKeys.Of(mechanism, passwords.Of(mechanism)).Credential)));
+                broker.Log.Warning(
+                    "Keeping the cluster's {Stored:l} although it has left Kafka's settings, because the default "
+                    + "could delete records. To restore the default, run `{Command:l}`",
+                    $"{BrokerNameOf(name)}={value}", CommandToSet(name, null));
+                continue;
             }
-        }
 
-        await _changes.SubmitAsync(commands);
-        var admin = broker.Settings.Get(BrokerFlags.AdminUser);
-        var others = stored.All.Count(user => user.Name != admin && !users.ContainsKey(user.Name));
-        if (users.Count > 0 && others > 0)
-        {
-            broker.Log.Warning(
-                "The cluster has {Count} users that are not in Kafka's settings and can still authenticate. "
-                + "See `tansu user list` and `tansu user delete`", others);
-        }
-        else if (stored.IsEmpty && !broker.Settings.Options.Has(BrokerFlags.OauthJwksUrl))
-        {
-            broker.Log.Warning(
-                "No SASL user is defined, so no client can authenticate. Users in ZooKeeper are not read. "
-                + "Set KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS, or ADMIN_USER and ADMIN_PASSWORD");
+            yield return ConfigChange.NewDeleteConfig(BrokerNameOf(name));
         }
     }
+
+    private static string CommandToSet(string config, string? value) =>
+        "tansu config set --broker default " + ShellWords.Quote($"{BrokerNameOf(config)}={value}");
 }

@@ -24,12 +24,17 @@ internal sealed class StartupTasks(ClusterFile? file, KafkaImport? kafka)
     public async Task RunOnceAsync(BrokerCore broker)
     {
         _first ??= _isDone ? null : broker.Cluster.Catalog;
+        var imported = kafka is { IsEnabled: true }
+            ? new ImportedState(broker, kafka, _first ?? broker.Cluster.Catalog)
+            : null;
+
+        // Each opening has its own logins, even a read-only one.
+        imported?.RejectRemovedUsers();
         if (_first is not { } first || broker.Cluster.IsReadOnly)
         {
             return;
         }
 
-        var imported = kafka is { IsEnabled: true } ? new ImportedState(broker, kafka, first) : null;
         if (imported is not null)
         {
             await imported.StoreAsync();

@@ -29,7 +29,8 @@ internal sealed class PasswordChange(string user, (string Name, string? Value)[]
         foreach (var (mechanism, password) in credentials)
         {
             var number = (sbyte)(mechanism == SaslLogin.Scram256 ? 1 : 2);
-            var outcomes = await new KafkaAdmin(client).SetPasswordAsync(user, number, password, context.Stop);
+            var outcomes = await new KafkaAdmin(client)
+                .SetPasswordAsync(user, number, password, isSeparate: configs.Length > 1, context.Stop);
             if (outcomes[0].Error is { } error)
             {
                 throw new KafkaClientException(error);

@@ -261,13 +261,10 @@ let private credentials =
 
 let private halfChanged =
     testCaseTask
-        "a password that is changed for one variant of SCRAM counts for PLAIN, and the log names the other"
+        "a password that is changed for one variant of SCRAM counts for PLAIN, and ends one that Tansu has added"
         (fun () ->
             task {
-                let lines = LogLines()
-                use log = LoggerConfiguration().WriteTo.Sink(lines).CreateLogger()
-                let time = ManualTime()
-                let! desk = Desk.Open(time = time, log = log)
+                let! desk = Desk.Open()
                 let users = desk.Broker.Logins.Users
 
                 let alter (request: AlterUserScramCredentialsRequest) =
@@ -276,9 +273,7 @@ let private halfChanged =
                         Expect.equal altered.Results[0].ErrorCode ErrorCode.None "altered"
                     }
 
-                let set user (mechanism: ScramMechanism) (password: string) =
-                    let salt = [| 1uy; 2uy |]
-
+                let setWith (salt: byte[]) user (mechanism: ScramMechanism) (password: string) =
                     AlterUserScramCredentialsRequest(
                         Upsertions = [|
                             AlterUserScramCredentialsRequest.ScramCredentialUpsertion(
@@ -291,6 +286,8 @@ let private halfChanged =
                         |]
                     )
                     |> alter
+
+                let set = setWith [| 1uy; 2uy |]
 
                 let delete user (mechanism: ScramMechanism) =
                     AlterUserScramCredentialsRequest(
@@ -308,17 +305,14 @@ let private halfChanged =
                     | Some(struct (mechanism, keys)) -> keys.Match(mechanism, password)
                     | None -> false
 
-                /// Waits for the warnings of changes that no other change has followed.
-                let warned count =
+                let mechanismsOf user = [ for struct (mechanism, _) in users.KeysOf user -> mechanism.Name ]
+
+                let createAsTansu () =
                     task {
-                        time.Advance(TimeSpan.FromSeconds 31.0)
+                        for mechanism in ScramMechanism.All do
+                            do! setWith (ScramSalt.Create false) "cora" mechanism "leaked"
 
-                        let warnings () =
-                            lines.AtLeast Events.LogEventLevel.Warning
-
-                        do! eventually "a warning" (fun () -> (warnings ()).Length >= count)
-                        Expect.equal (warnings ()).Length count "warnings"
-                        return List.tryLast (warnings ()) |> Option.defaultValue ""
+                        Expect.hasLength (mechanismsOf "cora") 2 "a new user"
                     }
 
                 for password in [ "first"; "second" ] do
@@ -328,18 +322,22 @@ let private halfChanged =
                     Expect.isTrue (isPlain "anna" password) password
 
                 do! set "bert" ScramMechanism.Sha256 "only"
-                let! _ = warned 0
                 do! set "anna" ScramMechanism.Sha256 "third"
                 Expect.isTrue (isPlain "anna" "third" && not (isPlain "anna" "second")) "the newest password"
-                let! warning = warned 1
-                Expect.stringContains warning "'anna' has a new password for SCRAM-SHA-256 and PLAIN only" "changed"
                 do! delete "anna" ScramMechanism.Sha256
-                Expect.isTrue (isPlain "anna" "second") "the password that is left"
-                let! warning = warned 2
-                Expect.stringContains warning "can still authenticate with SCRAM-SHA-512 and PLAIN" "deleted"
+                Expect.isTrue (isPlain "anna" "second") "a password that was set separately stays"
                 do! delete "anna" ScramMechanism.Sha512
-                let! _ = warned 2
                 Expect.isFalse (users.FindNewest("anna").HasValue) "nothing is left"
+
+                for mechanism in ScramMechanism.All do
+                    do! createAsTansu ()
+                    do! set "cora" mechanism "fresh"
+                    Expect.equal (mechanismsOf "cora") [ mechanism.Name ] "after a rotation"
+                    do! delete "cora" mechanism
+                    do! createAsTansu ()
+                    do! delete "cora" mechanism
+                    Expect.isEmpty (mechanismsOf "cora") "after a deletion"
+
                 do! DecoySecret.CreateAsync(desk.Broker.Cluster, desk.Broker.Settings.AdminTimeout)
                 let secret = desk.Broker.Cluster.Catalog.Security.DecoySecret
                 do! DecoySecret.CreateAsync(desk.Broker.Cluster, desk.Broker.Settings.AdminTimeout)

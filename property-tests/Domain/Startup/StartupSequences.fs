@@ -406,6 +406,29 @@ let tests =
             Expect.isEmpty (settings.LeftoverAcls [ allow.DecideOn settings state 1 ]) "with the entry"
             Expect.isEmpty (settings.Record(broker, [], true)) "the records"
 
+        testCase "a user leaves with its setting, unless a command has set it or it came with the formatting"
+        <| fun () ->
+            let formatted state =
+                let settings = StartupSettings("--flag", true, state, state)
+                submit broker (settings.Record(broker, [ settings.OfFormattedUser "anna" ], true)) state
+
+            for name, story, isRemoved in
+                [
+                    "imported", start password 1, true
+                    "rotated by a start", start password 1 >> start password 2, true
+                    "after further starts", start password 1 >> start password 0 >> start password 0, true
+                    "after a flood of changes", start password 1 >> flood, true
+                    "in a copy", start password 1 >> (fun state -> copy false state state), true
+                    "rotated by a command", start password 1 >> command password 2, false
+                    "created by a command", command password 1 >> start password 1, false
+                    "never in the settings", submit broker (password.SetTo 1), false
+                    "formatted", start password 1 >> formatted >> start password 0, false
+                ] do
+                let state = story (prepared password)
+                let settings = StartupSettings("--flag", true, state, state)
+                Expect.equal (settings.RemovedUsers []) (if isRemoved then [| "anna" |] else [||]) name
+                Expect.isEmpty (settings.RemovedUsers [ "anna" ]) name
+
         testCase "no password is recorded without a secret salt"
         <| fun () ->
             let decision =

@@ -168,14 +168,47 @@ let tests =
             use second =
                 startWith scratch (sasl scratch "user_alice=\"b-secret\" user_root=\"r-secret\"" @ authorizer)
 
-            second.Log |> has [ "1 users that are not in Kafka's settings" ]
-
             let create user password exitCode =
                 (toolWith (login second "sasl+tcp" user password) exitCode "topic create b").Error
 
             Expect.isMatch (create "alice" "a-secret" 1) "(?i)authentication" "the old password"
             create "alice" "b-secret" 1 |> has [ "TOPIC_AUTHORIZATION_FAILED" ]
+            Expect.isMatch (create "gone" "g-secret" 1) "(?i)authentication" "a removed user"
             create "root" "r-secret" 0 |> ignore
+            let users = toolWith (login second "sasl+tcp" "root" "r-secret") 0 "user list"
+            Expect.isFalse (users.Output.Contains "gone") users.Output
+
+        testCase "Apache, SASL: in a rollout, each broker admits the users of its own settings and the operator's"
+        <| fun () ->
+            use scratch = new Scratch()
+            use mock = new Stores.S3Mock.S3Mock(Stores.S3Mock.ordinary)
+
+            let start (users: string list) =
+                let options = users |> List.map (fun user -> $"user_{user}=\"a-secret\"")
+                startWith scratch (onBucket mock @ sasl scratch (String.concat " " options))
+
+            let admits broker (users: string list) =
+                for user in [ "shop"; "old"; "new" ] do
+                    let exitCode = if List.contains user users then 0 else 1
+
+                    toolWith (login broker "sasl+tcp" user "a-secret") exitCode "topic list"
+                    |> ignore
+
+            use first = start [ "shop"; "old" ]
+            first.Terminate() |> ignore
+            use updated = start [ "shop"; "new" ]
+            updated.Log |> has [ "User 'old' is no longer in Kafka's settings" ]
+            use outdated = start [ "shop"; "old" ]
+            admits updated [ "shop"; "new" ]
+            admits outdated [ "shop"; "old" ]
+
+            let takeOver =
+                "user create old --password-file " + save scratch "password" "a-secret"
+
+            toolWith (login updated "sasl+tcp" "shop" "a-secret") 0 takeOver |> ignore
+            admits updated [ "shop"; "old"; "new" ]
+            use later = start [ "shop"; "new" ]
+            admits later [ "shop"; "old"; "new" ]
 
         testCase "Apache, SASL: unchanged settings bring no password and no user back, even in a restored cluster"
         <| fun () ->
@@ -332,7 +365,7 @@ let tests =
 
         testList "following its remedy ends a warning" (List.map followRemedy warnings)
 
-        testCase "following their remedies ends the warnings about stored users, ACLs and authentication"
+        testCase "following their remedies ends the warnings about stored ACLs and authentication"
         <| fun () ->
             use scratch = new Scratch()
 
@@ -349,23 +382,19 @@ let tests =
                 use broker = started
                 broker.Terminate() |> ignore
 
-                let found =
-                    Regex.Matches(broker.Log, "can still authenticate|still grants access|requires authentication")
+                let found = Regex.Matches(broker.Log, "still grants access|requires authentication")
 
                 Expect.equal [ for one in found -> one.Value ] expected broker.Log
 
             startAs "old" "{principal: 'User:old', topic: t, operations: read}" |> expect []
             let warning = startAs "new" ""
 
-            for command in
-                [
-                    "user delete old --execute"
-                    Regex.Match(warning.Log, "`tansu (acl .*)`").Groups[1].Value
-                ] do
-                toolWith (login warning "sasl+tcp" "new" "a-secret") 0 (command.Replace("'", ""))
-                |> ignore
+            let command = Regex.Match(warning.Log, "`tansu (acl .*)`").Groups[1].Value
 
-            warning |> expect [ "can still authenticate"; "still grants access" ]
+            toolWith (login warning "sasl+tcp" "new" "a-secret") 0 (command.Replace("'", ""))
+            |> ignore
+
+            warning |> expect [ "still grants access" ]
             startAs "new" "" |> expect []
 
             start "PLAINTEXT" "OPEN_CLUSTER=false" ""
@@ -373,7 +402,7 @@ let tests =
 
             start "PLAINTEXT" "OPEN_CLUSTER=true" "" |> expect []
 
-        testCase "a restart never combines the old policy with a new limit, and warns of a removed limit"
+        testCase "a restart never combines the old policy with a new limit, and lifts a removed limit"
         <| fun () ->
             use scratch = new Scratch()
 
@@ -389,7 +418,7 @@ let tests =
             let configs () =
                 (tool second 0 "config get --topic a --all").Output
 
-            Expect.isMatch (configs ()) @"(?m)^retention\.ms +604800000 " "the retention"
+            Expect.isMatch (configs ()) @"(?ms)^retention\.bytes +-1 .*^retention\.ms +604800000 " "the retention"
 
             for advice in Regex.Matches(second.Log, "`tansu (config [^`]+)`") do
                 tool second 0 advice.Groups[1].Value |> ignore
@@ -398,6 +427,23 @@ let tests =
                 (configs ())
                 @"(?ms)policy +compact .*^retention\.bytes +-1 .*^retention\.ms +3600000 "
                 "after"
+
+        testCase "a default goes with its setting, unless a command has changed it or records would be deleted"
+        <| fun () ->
+            use scratch = new Scratch()
+            let given = "MESSAGE_MAX_BYTES=5000 COMPRESSION_TYPE=gzip LOG_RETENTION_HOURS=-1"
+            use first = startWith scratch (variables "KAFKA_" given @ confluent)
+            tool first 0 "topic create a" |> ignore
+            tool first 0 "config set --broker default compression.type=lz4" |> ignore
+            first.Terminate() |> ignore
+
+            use second = startWith scratch confluent
+            second.Log |> has [ "Keeping the cluster's log.retention.ms=-1" ]
+
+            Expect.isMatch
+                (tool second 0 "config get --topic a --all").Output
+                @"(?ms)^compression\.type +lz4 .*^max\.message\.bytes +1048588 .*^retention\.ms +-1 "
+                "the configs"
 
         testCase "a restart lengthens the stored retention, and never shortens it"
         <| fun () ->
