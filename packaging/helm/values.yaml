@@ -51,6 +51,8 @@ service:
   type: ClusterIP
   # The host name advertised to clients. Defaults to NAME.NAMESPACE.svc. Required for LoadBalancer and NodePort.
   host: ""
+  # Allows a LoadBalancer or NodePort without tls.existingSecret.
+  allowUnencrypted: false
   annotations: {}
   # The node ports for Kafka clients and the schema registry. Required for NodePort.
   nodePort: 0

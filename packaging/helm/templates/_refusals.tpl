@@ -34,6 +34,9 @@
 {{- if and (ne .Values.service.type "ClusterIP") (not .Values.service.host) -}}
   {{- fail "Set service.host to the host name that clients use to reach the load balancer or the nodes." -}}
 {{- end -}}
+{{- if and (ne .Values.service.type "ClusterIP") (not .Values.tls.existingSecret) (not .Values.service.allowUnencrypted) -}}
+  {{- fail (print "A " .Values.service.type " would carry records out of the cluster unencrypted. Set tls.existingSecret, or service.allowUnencrypted=true if the network is private or a load balancer terminates TLS.") -}}
+{{- end -}}
 {{- if eq .Values.service.type "NodePort" -}}
   {{- if not .Values.service.nodePort -}}
     {{- fail "Set service.nodePort, such as 30092. Brokers advertise this port to clients." -}}

@@ -21,7 +21,9 @@ let private template = "helm template tansu \"$CHART\" --kube-version 1.34.0"
 let private upgrade = "helm upgrade --install tansu \"$CHART\""
 let private oneValue = "--set store.url=s3://bucket/prefix"
 let private allFeatures = "--values \"$FILES/all-features.yaml\""
-let private balanced = "service.type=LoadBalancer,service.host=balancer"
+
+let private balanced =
+    "service.type=LoadBalancer,service.host=balancer,service.allowUnencrypted=true"
 
 let private refusesWithAdvice (cluster: Cluster) =
     for values, advice in
@@ -39,7 +41,9 @@ let private refusesWithAdvice (cluster: Cluster) =
             "store.standbyUrl=postgres://anna:hidden@host/tansu", "store.standbyExistingSecret"
             "store.standbyUrl=file:///data", "they have no volume"
             "store.standbyUrl=s3://eu,store.standbyExistingSecret=eu", "Add ?env=STANDBY"
-            "service.type=NodePort,service.host=nodes", "Set service.nodePort"
+            "service.type=NodePort,service.host=nodes,tls.existingSecret=a", "Set service.nodePort"
+            "service.type=NodePort,service.host=nodes,service.nodePort=30092", "service.allowUnencrypted=true"
+            "service.type=LoadBalancer,service.host=balancer", "Set tls.existingSecret"
             "env.LISTENER_URL=tcp://host", "leave env.LISTENER_URL out"
             "advertise=pod,tls.existingSecret=certificate", "Use advertise=service"
             "service.type=LoadBalancer", "Set service.host"
@@ -60,7 +64,8 @@ let private isValid (cluster: Cluster) =
 
     for values, expected in
         [
-            "service.type=NodePort,service.host=nodes,service.nodePort=30092", [ "://nodes:30092"; "nodePort: 30092" ]
+            "service.type=NodePort,service.host=nodes,service.nodePort=30092,tls.existingSecret=a",
+            [ "://nodes:30092"; "nodePort: 30092" ]
             balanced, [ "externalTrafficPolicy: Local"; "minReadySeconds: 60\n" ]
             $"{balanced},replicas=1", [ "minReadySeconds: 180\n" ]
             $"{balanced},service.registrationSeconds=0", [ "minReadySeconds: 5\n" ]
