@@ -17,7 +17,7 @@ RUN apt-get -qq update && packaging/kafka/root /image-kafka
 
 FROM scratch AS kafka
 COPY --from=build-kafka /image-kafka /
-ENV PATH=/usr/local/bin:/usr/bin:/usr/sbin:/opt/kafka/bin KAFKA_HOME=/opt/kafka
+ENV PATH=/usr/local/bin:/usr/bin:/usr/sbin:/opt/kafka/bin KAFKA_HOME=/opt/kafka LISTEN_ON_ALL_ADDRESSES=true
 USER 1000:0
 WORKDIR /
 # A volume at one of Kafka's paths would hide the data in a volume that is mounted above it, such as /var/lib/kafka.
@@ -31,6 +31,8 @@ COPY --from=build /image/etc /etc
 COPY --from=build /image/usr /usr
 COPY --from=build --chown=65532:65532 /image/data /data
 COPY --from=build /image/tansu /tansu
+# A published port leads to the container's own address, not to its loopback.
+ENV LISTEN_ON_ALL_ADDRESSES=true
 USER 65532:65532
 WORKDIR /data
 VOLUME /data

@@ -160,7 +160,15 @@ type CommandLine private () =
             | Some command -> parseCommand command arguments[2..]
 
     // Completes a command line with the variables. A broken `.env` file does not stand in the way of the help.
-    static let settle import (variable: string -> string option) (dotEnvText: string) (parsed: ParsedArguments) =
+    static let settle import (names: string seq) (variable: string -> string option) dotEnvText parsed =
+        let tryMistake (dotEnv: Map<string, string>) (flags: Map<string, string>) (line: Invocation) =
+            Seq.append names dotEnv.Keys
+            |> Seq.map (fun name -> name, defaultArg (line.Lookup name) "")
+            |> List.ofSeq
+            |> Variables.tryUnsafeMistake (fun flag ->
+                flags.ContainsKey flag.Name || (line.Lookup flag.Variable).IsSome)
+            |> Option.map (fun reason -> Refuse($"tansu: {reason}", 2))
+
         let read (next: Map<string, string> -> Invocation -> Command) =
             match DotEnv.parse dotEnvText with
             | Error line -> Refuse($"tansu: {line}", 1)
@@ -182,14 +190,24 @@ type CommandLine private () =
         | Answered command -> command
         | Client(command, typed, run) ->
             try
-                read (fun _ line -> run { line with Typed = typed })
+                read (fun dotEnv line ->
+                    match run { line with Typed = typed } with
+                    | VerifyStore(url, _, _, _, _)
+                    | DumpStore(url, _, _)
+                    | CheckStore(url, _, _) as onStore when url = BrokerFlags.StorageEngine.Default ->
+                        defaultArg (tryMistake dotEnv (Map typed) line) onStore
+                    | other -> other)
             with WrongUsage reason ->
                 refuse $"tansu {command}" reason
         | Server flags ->
             read (fun dotEnv line ->
-                match Configuration.broker { Flag = flags.TryFind; Variable = import dotEnv flags line.Lookup } with
-                | Error reason -> Refuse($"tansu: {reason}", 2)
-                | Ok options -> RunBroker(options, line.DotEnv))
+                tryMistake dotEnv flags line
+                |> Option.defaultWith (fun () ->
+                    match
+                        Configuration.broker { Flag = flags.TryFind; Variable = import dotEnv flags line.Lookup }
+                    with
+                    | Error reason -> Refuse($"tansu: {reason}", 2)
+                    | Ok options -> RunBroker(options, line.DotEnv)))
 
     // A URL in the wrong place would come back in the message, with its password.
     static let withoutSecrets (arguments: string array) (command: Command) =
@@ -246,7 +264,7 @@ type CommandLine private () =
             else
                 parseWords version (commandFirst arguments |> List.ofArray |> unaliased |> Array.ofList)
 
-        settle (withImported import names) variable (defaultArg (Option.ofObj dotEnvText) "") parsed
+        settle (withImported import names) names variable (defaultArg (Option.ofObj dotEnvText) "") parsed
         |> withoutSecrets arguments
 
     /// Reads a command line. `variable` reads the process's environment, and returns null for a variable that is not

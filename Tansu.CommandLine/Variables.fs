@@ -55,19 +55,47 @@ module internal Variables =
             && abs (name.Length - typed.Length) <= 1
             && Spelling.mistakes typed name <= 1)
 
+    /// Finds the known name that another one nearly is.
+    let private tryMeant (known: string list) (name: string) =
+        let upper = name.ToUpperInvariant().Replace('-', '_').Replace('.', '_')
+
+        let bare =
+            if upper.StartsWith("TANSU_", StringComparison.Ordinal) then
+                upper.Substring "TANSU_".Length
+            else
+                upper
+
+        if List.contains name known then
+            None
+        else
+            known |> List.tryFind (fun meant -> isNear upper meant || isNear bare meant)
+
     /// Returns a warning for each name that is nearly a known one, unless that one is set too. No line has a value.
     let nearMisses (known: string list) (isSet: string -> bool) (place: string) (names: string seq) = [
         for name in names do
-            let upper = name.ToUpperInvariant().Replace('-', '_').Replace('.', '_')
-
-            let bare =
-                if upper.StartsWith("TANSU_", StringComparison.Ordinal) then
-                    upper.Substring "TANSU_".Length
-                else
-                    upper
-
-            if not (List.contains name known) then
-                match known |> List.tryFind (fun meant -> isNear upper meant || bare = meant) with
-                | Some meant when not (isSet meant) -> $"warning: {name} in {place} is ignored. Did you mean {meant}?"
-                | _ -> ()
+            match tryMeant known name with
+            | Some meant when not (isSet meant) -> $"warning: {name} in {place} is ignored. Did you mean {meant}?"
+            | _ -> ()
     ]
+
+    /// Finds an empty or misspelled variable whose default would lose or expose records, and returns the error.
+    /// `isGiven` says whether a flag or its variable has a value. `variables` include the empty ones.
+    let tryUnsafeMistake (isGiven: BrokerFlag -> bool) (variables: (string * string) list) =
+        let store = BrokerFlags.StorageEngine
+
+        let tryMisspelled (flag: BrokerFlag) (matters: string -> bool) =
+            variables
+            |> List.tryFind (fun (name, value) ->
+                not (isGiven flag) && matters value && (tryMeant [ flag.Variable ] name).IsSome)
+            |> Option.map (fun (name, _) ->
+                $"{name} is not a setting, and the default of {flag.Variable} could lose or expose records: \
+                  rename it to {flag.Variable}, or unset it")
+
+        if not (isGiven store) && variables |> List.exists (fst >> (=) store.Variable) then
+            Some $"{store.Variable} is empty: set it to the store's URL, or to ./tansu-data for the default directory"
+        else
+            List.tryPick id [
+                tryMisspelled store (fun _ -> true)
+                tryMisspelled BrokerFlags.StandbyStore ((<>) "")
+                tryMisspelled BrokerFlags.ListenerUrl (fun url -> url.Contains "sasl+" || url.Contains "tls://")
+            ]

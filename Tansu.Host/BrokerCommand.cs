@@ -48,7 +48,7 @@ public static class BrokerCommand
         {
             var remedy = error.InnerException is UnauthorizedAccessException
                 && error is StoreException && kafka.ImageDirectory is { } directory
-                    ? $" {ImageVolume.AccessRemedy(directory)}"
+                    ? $" {StorePlacement.AccessRemedy(directory)}"
                     : "";
             log.Event("broker.failed").Fatal("{Reason:l}", error.Message + remedy);
             return 1;
@@ -84,6 +84,13 @@ public static class BrokerCommand
         var listeners = new SocketListeners(network, log);
         await using var listenersScope = listeners.ConfigureAwait(false);
         listeners.Bind(options.Listeners);
+        if (!options.Has(BrokerFlags.ListenerUrl) && options.Listeners[0].Address.Host != Endpoint.AllAddresses)
+        {
+            log.Information(
+                "Only this machine can connect. For others, set --advertised-listener-url tcp://HOST:9092. "
+                + "In a container, set LISTEN_ON_ALL_ADDRESSES=true");
+        }
+
         var began = TimeProvider.System.GetUtcNow() - Stopwatch.GetElapsedTime(startedAt);
         var metrics = new BrokerMetrics(version, began, listeners.All) { MemoryLimitBytes = limitBytes };
         using var health = HealthCheck.TryServe(metrics.ProblemAsync);
@@ -117,7 +124,7 @@ public static class BrokerCommand
         long heapBytes,
         Logger log)
     {
-        if (options.Get(BrokerFlags.MetricsListenerUrl) is not { } address)
+        if (options.MetricsAddress is not { } address)
         {
             return null;
         }

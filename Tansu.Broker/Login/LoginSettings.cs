@@ -1,4 +1,3 @@
-using Serilog;
 using Tansu.CommandLine;
 
 namespace Tansu.Broker.Login;
@@ -45,30 +44,6 @@ internal sealed record LoginSettings
             ClockSkew = TimeSpan.FromSeconds(options.TokenClockSkewSeconds),
         },
     };
-
-    /// <summary>Warns of settings that let in more clients than most people want.</summary>
-    public void Warn(ILogger log)
-    {
-        if (Tokens is null || !Mechanisms.Contains(BearerExchange.Name))
-        {
-            return;
-        }
-
-        // Microsoft Entra signs the tokens of all its tenants with the same keys.
-        if (Tokens.Issuer is null)
-        {
-            log.Warning(
-                "Tokens from any issuer that signs with the keys of --oauth-jwks-url are accepted, such as other "
-                + "tenants of Microsoft Entra. Set --oauth-issuer to the issuer of this cluster's tokens");
-        }
-
-        if (Tokens.Audiences.Count == 0)
-        {
-            log.Warning(
-                "Tokens for any audience are accepted, even those issued for other services. Set --oauth-audience "
-                + "to the audience of this cluster's tokens");
-        }
-    }
 
     /// <summary>Splits a list as Kafka does. Empty items stay, so that a lone comma does not let in all.</summary>
     private static string[] AudiencesOf(string? list) => list?.Split(',', StringSplitOptions.TrimEntries) ?? [];

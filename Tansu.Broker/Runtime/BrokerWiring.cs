@@ -107,7 +107,6 @@ internal static class BrokerWiring
         if (settings.Acls.HasLogin)
         {
             await DecoySecret.CreateAsync(cluster, settings.AdminTimeout).ConfigureAwait(false);
-            settings.Login.Warn(broker.Log);
         }
     }
 

@@ -22,7 +22,7 @@ let private explained (details: string) (flag: BrokerFlag<'value>) =
 [<Literal>]
 let AdminPasswordVariable = "ADMIN_PASSWORD"
 
-let private metricsAddress = { Endpoint = { Host = "::"; Port = 9100 }; Encrypts = false }
+let private metricsAddress = { Endpoint = { Host = Endpoint.Loopback; Port = 9100 }; Encrypts = false }
 
 let private store = "Store and cluster"
 
@@ -161,9 +161,9 @@ let KafkaConfig =
         store
         "--kafka-config"
         (Kind.text "source")
-        (Unset "Kafka's settings are ignored, with a warning")
+        (Unset "Kafka's settings for listeners, access and retention stop the start, and others cause a warning")
         "Apply Apache Kafka's broker settings: env for the KAFKA_* variables of the Apache, Confluent and Bitnami \
-         images, or the path of a server.properties file, which those variables override."
+         images, or the path of a server.properties file, which those variables override. With none, they are ignored."
     |> explained "See [replacing Kafka](../guides/replace-kafka.md)."
 
 let private listeners = "Listeners"
@@ -173,7 +173,7 @@ let ListenerUrl =
         listeners
         "--listener-url"
         (Kind.make "url" Listeners.parse)
-        (Described(Listeners.usual false, Listeners.usualAddress.Url))
+        (Described(Listeners.usual false, "port 9092 on localhost, or on all addresses if another host is advertised"))
         "The address on which the broker accepts Kafka clients, or a list of named listeners: \
          name=tcp://host:port,name=tcp://host:port. The scheme is tcp, tls, sasl+tcp or sasl+tls. Port 0 picks a free \
          port. With ?proxy-from=10.0.0.0/8 after a URL, connections from these addresses must use the PROXY protocol. \
@@ -188,6 +188,15 @@ let AdvertisedListenerUrl =
         (Unset "tcp://localhost:<port of the listener>")
         "The address advertised to clients. With multiple listeners, use a list name=tcp://host:port,... with the \
          same names. Kafka: advertised.listeners."
+
+let ListenOnAllAddresses =
+    flag
+        listeners
+        "--listen-on-all-addresses"
+        Kind.boolean
+        (Default "false")
+        "Whether the Kafka port and the metrics port default to all addresses instead of localhost, as a container \
+         needs. The images set this variable."
 
 [<Literal>]
 let private LinkPort = 9096
@@ -398,23 +407,26 @@ let OauthJwksUrl =
         "The JWKS document with the public keys that verify OAUTHBEARER tokens: https://host/path or file:///path. \
          Kafka: sasl.oauthbearer.jwks.endpoint.url."
 
+/// The value of `--oauth-issuer` and `--oauth-audience` that waives the check.
+[<Literal>]
+let AnyClaim = "*"
+
 let OauthIssuer =
     flag
         authentication
         "--oauth-issuer"
         (Kind.text "name")
-        (Unset "any issuer")
-        "The issuer (iss) that a token must have. Kafka: sasl.oauthbearer.expected.issuer."
+        (Unset "required for OAUTHBEARER")
+        "The issuer (iss) that a token must have, or * for any. Kafka: sasl.oauthbearer.expected.issuer."
 
 let OauthAudience =
     flag
         authentication
         "--oauth-audience"
         (Kind.text "names")
-        (Unset "any audience")
-        "The accepted audiences (aud), separated by commas. A token must have one of them. Kafka: \
+        (Unset "required for OAUTHBEARER")
+        "The accepted audiences (aud), separated by commas, or * for any. A token must have one of them. Kafka: \
          sasl.oauthbearer.expected.audience."
-    |> explained "Set it if the issuer also issues tokens for other services."
 
 let OauthPrincipalClaim =
     flag

@@ -33,6 +33,16 @@ type BrokerOptions = {
     member options.HasCertificate =
         options.Has BrokerFlags.TlsCertificate || options.Has BrokerFlags.TlsSelfSigned
 
+    /// The address of the metrics port; null if it is turned off.
+    member options.MetricsAddress: HttpAddress | null =
+        match options.Get BrokerFlags.MetricsListenerUrl with
+        | NonNull address when
+            options.Get BrokerFlags.ListenOnAllAddresses
+            && not (options.Has BrokerFlags.MetricsListenerUrl)
+              ->
+              { address with Endpoint = { address.Endpoint with Host = Endpoint.AllAddresses } }
+        | address -> address
+
     /// Whether a port speaks HTTPS.
     member options.EncryptsHttp =
         [ BrokerFlags.MetricsListenerUrl; BrokerFlags.SchemaRegistryListenerUrl ]
@@ -58,6 +68,11 @@ type BrokerOptions = {
         PrincipalMappingRules = options.Get BrokerFlags.TlsPrincipalMappingRules
     }
 
+    member private options.ExpectedClaim(flag: BrokerFlag<string | null>) : string | null =
+        match options.Get flag with
+        | BrokerFlags.AnyClaim -> null
+        | expected -> expected
+
     /// The flags of authentication.
     member options.Login: LoginOptions = {
         AdminUser = options.Get BrokerFlags.AdminUser
@@ -67,8 +82,8 @@ type BrokerOptions = {
         MaxReauthMs = int (options.Get BrokerFlags.ConnectionsMaxReauth).TotalMilliseconds
         FailureDelayMs = int (options.Get BrokerFlags.FailedAuthenticationDelay).TotalMilliseconds
         TokenKeysUrl = options.Get BrokerFlags.OauthJwksUrl
-        TokenIssuer = options.Get BrokerFlags.OauthIssuer
-        TokenAudience = options.Get BrokerFlags.OauthAudience
+        TokenIssuer = options.ExpectedClaim BrokerFlags.OauthIssuer
+        TokenAudience = options.ExpectedClaim BrokerFlags.OauthAudience
         TokenPrincipalClaim = options.Get BrokerFlags.OauthPrincipalClaim
         TokenGroupsClaim = options.Get BrokerFlags.OauthGroupsClaim
         TokenClockSkewSeconds = int (options.Get BrokerFlags.OauthClockSkew).TotalSeconds

@@ -10,6 +10,21 @@ type Endpoint = {
     Port: int
 } with
 
+    /// The host on which a listener accepts connections to 127.0.0.1 and ::1.
+    static member Loopback = "localhost"
+
+    /// The host on which a listener accepts connections to all addresses of the machine.
+    static member AllAddresses = "::"
+
+    /// The host for a listener that has only an advertised host. It is on loopback if the advertised host is.
+    static member HostToBind(advertised: string) =
+        match Net.IPAddress.TryParse advertised with
+        | true, NonNull address when List.contains address [ Net.IPAddress.Loopback; Net.IPAddress.IPv6Loopback ] ->
+            Endpoint.Loopback
+        | true, NonNull address when Net.IPAddress.IsLoopback address -> advertised
+        | _ when String.Equals(advertised, Endpoint.Loopback, StringComparison.OrdinalIgnoreCase) -> Endpoint.Loopback
+        | _ -> Endpoint.AllAddresses
+
     /// Formats the address as `host:port`.
     member endpoint.Text =
         if endpoint.Host.Contains ':' then

@@ -148,11 +148,24 @@ module internal Configuration =
             "--tls-client-ca: client certificates apply only to TLS listeners without SASL: use --listener-url \
              tls://host:port"
 
-        if
-            Array.contains "OAUTHBEARER" (options.Get BrokerFlags.SaslMechanisms)
-            && not (options.Has BrokerFlags.OauthJwksUrl)
-        then
+        let mechanisms = options.Get BrokerFlags.SaslMechanisms
+        let listsOauth = Array.contains "OAUTHBEARER" mechanisms
+
+        if listsOauth && not (options.Has BrokerFlags.OauthJwksUrl) then
             "--sasl-enabled-mechanisms: OAUTHBEARER needs public keys to verify tokens: set --oauth-jwks-url"
+
+        // Microsoft Entra, for example, signs the tokens of all tenants and services with the same keys.
+        if options.Has BrokerFlags.OauthJwksUrl && (listsOauth || mechanisms.Length = 0) then
+            match List.filter (options.Has >> not) [ BrokerFlags.OauthIssuer; BrokerFlags.OauthAudience ] with
+            | [] -> ()
+            | missing ->
+                let names =
+                    missing
+                    |> List.map (fun flag -> $"{flag.Name} ({flag.Variable})")
+                    |> String.concat " and "
+
+                $"--oauth-jwks-url: the same keys may sign tokens for other tenants and services: set {names} as in \
+                  this cluster's tokens, or to '{BrokerFlags.AnyClaim}' to accept any"
 
         // Without a login the cluster would stay open, although the user thinks it closed.
         if
@@ -182,6 +195,18 @@ module internal Configuration =
               variable {properties.Variable}"
     ]
 
+    /// Gives a listener that the user has not specified the host from which its advertised address can be reached.
+    let private withDefaultHost (options: BrokerOptions) (listener: Listener) =
+        let host =
+            if options.Has BrokerFlags.ListenerUrl then
+                listener.Address.Host
+            elif options.Get BrokerFlags.ListenOnAllAddresses then
+                Endpoint.AllAddresses
+            else
+                Endpoint.HostToBind listener.Told.Host
+
+        { listener with Address = { listener.Address with Host = host } }
+
     /// Returns the options, or one line with the flag or variable, its value, and the allowed values.
     let broker (sources: Sources) : Result<BrokerOptions, string> =
         let variable name =
@@ -205,4 +230,7 @@ module internal Configuration =
             | [] ->
                 // The allowed advertised addresses depend on the listeners, so read them again.
                 read sources BrokerFlags.AdvertisedListenerUrl (Listeners.advertise listeners)
-                |> Result.map (fun advertised -> { options with Listeners = defaultArg advertised listeners }))
+                |> Result.map (fun advertised -> {
+                    options with
+                        Listeners = defaultArg advertised listeners |> List.map (withDefaultHost options)
+                }))

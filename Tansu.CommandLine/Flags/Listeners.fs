@@ -7,9 +7,6 @@ open System.Text.RegularExpressions
 /// Reads the addresses of listeners: one URL, or a list `name=protocol://host:port,...`. Errors say what is expected,
 /// as in `Value`, and name the cause.
 module internal Listeners =
-    /// The address of the listener if the user names none.
-    let usualAddress = { Host = "::"; Port = 9092 }
-
     /// The listener if the user names none. With a certificate it speaks TLS.
     let usual hasCertificate =
         let protocol =
@@ -18,7 +15,7 @@ module internal Listeners =
             else
                 ListenerProtocol.Tcp
 
-        [ Listener.Unnamed(protocol, usualAddress) ]
+        [ Listener.Unnamed(protocol, { Host = Endpoint.Loopback; Port = 9092 }) ]
 
     /// A listener as the user wrote it.
     [<NoComparison>]

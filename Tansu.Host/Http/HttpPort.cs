@@ -27,7 +27,7 @@ internal sealed class HttpPort : IAsyncDisposable
     // busy.
     private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(100);
 
-    private readonly Socket _socket;
+    private readonly ListeningPort _socket;
     private readonly ServerTls? _tls;
     private readonly AddressCounts _addresses;
     private readonly RateLimitedLog _complaints;
@@ -47,12 +47,11 @@ internal sealed class HttpPort : IAsyncDisposable
     public HttpPort(HttpAddress address, string flag, ServerTls? tls, int maxPerAddress, ILogger log, TimeProvider timeProvider)
     {
         _tls = address.Encrypts ? tls ?? throw new ListenException($"{flag}: TLS needs a certificate") : null;
-        _socket = ListenSocket.Bind(address.Endpoint, Backlog, flag);
+        _socket = new ListeningPort(address.Endpoint, Backlog, flag);
         _addresses = new AddressCounts(maxPerAddress < MinQueuingLimit ? maxPerAddress : int.MaxValue);
         _complaints = new RateLimitedLog(log, timeProvider);
         _timeProvider = timeProvider;
-        var port = ((IPEndPoint)_socket.LocalEndPoint!).Port;
-        Address = new HttpAddress(new Endpoint(address.Endpoint.Host, port), address.Encrypts);
+        Address = new HttpAddress(new Endpoint(address.Endpoint.Host, _socket.Address.Port), address.Encrypts);
     }
 
     /// <summary>The host from the settings, and the port that was bound.</summary>
@@ -65,7 +64,7 @@ internal sealed class HttpPort : IAsyncDisposable
     public int MaxConnections { get; init; } = HttpSlots.MinLimit;
 
     /// <summary>Whether only this machine can reach the port.</summary>
-    public bool IsLoopback => IPAddress.IsLoopback(((IPEndPoint)_socket.LocalEndPoint!).Address);
+    public bool IsLoopback => IPAddress.IsLoopback(_socket.Address.Address);
 
     /// <summary>Begins to accept connections. To be called once.</summary>
     /// <param name="siteOf">Finds the site that answers a path.</param>

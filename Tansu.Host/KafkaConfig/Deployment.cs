@@ -40,11 +40,11 @@ internal static class Deployment
             return null;
         }
 
-        var directory = isImage ? ImageVolume.Place(settings) : null;
+        var directory = isImage ? StorePlacement.InImage(settings) : null;
         RequireSingleBroker(settings, roles, directory);
-        if (directory is not null)
+        if ((directory ?? StorePlacement.OutsideImage(settings)) is { } place)
         {
-            settings.Variables[BrokerFlags.StorageEngine.Variable] = LocalPaths.ToStoreUrl(directory);
+            settings.Variables[BrokerFlags.StorageEngine.Variable] = LocalPaths.ToStoreUrl(place);
             return directory;
         }
 

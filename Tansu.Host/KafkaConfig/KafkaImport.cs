@@ -7,8 +7,8 @@ using static Tansu.Codec.Platform.KafkaImagePaths;
 namespace Tansu.Host.KafkaConfig;
 
 /// <summary>
-/// The translation of Kafka's broker settings for <c>--kafka-config</c>. Without that flag it has only a warning about
-/// them. Decision 0082 has the reasons.
+/// The translation of Kafka's broker settings for <c>--kafka-config</c>. Without that flag it only reports them.
+/// Decision 0082 has the reasons.
 /// </summary>
 internal sealed class KafkaImport
 {
@@ -24,7 +24,12 @@ internal sealed class KafkaImport
         _settings = new(given);
         if (_settings.Own(BrokerFlags.KafkaConfig)?.Trim() is not { } source)
         {
-            WarnOfIgnored();
+            ReportIgnored();
+            return;
+        }
+
+        if (source == "none")
+        {
             return;
         }
 
@@ -33,7 +38,7 @@ internal sealed class KafkaImport
             : _settings.BitnamiFile("server.properties");
         if (file is not null && !_settings.TryAddFile(file) && source != "env")
         {
-            WarnOfIgnored();
+            ReportIgnored();
             return;
         }
 
@@ -109,9 +114,17 @@ internal sealed class KafkaImport
     }
 
     /// <summary>Stays silent for variables such as KAFKA_HOME or KAFKA_BROKERS, which other software reads.</summary>
-    private void WarnOfIgnored()
+    private void ReportIgnored()
     {
         var all = _settings.Unused;
+        if (Array.FindAll(all, static one => KafkaNames.IsUnsafeToIgnore(one.Key)) is [_, ..] ofBroker)
+        {
+            throw new KafkaConfigException(
+                $"{string.Join(", ", ofBroker.Select(WithEquivalent))}: ignoring these settings of a Kafka broker "
+                + "could expose or lose records. Set KAFKA_CONFIG=env to apply them, or KAFKA_CONFIG=none to ignore "
+                + "them");
+        }
+
         if (all.Any(static one => KafkaNames.EquivalentOf(one.Key) is not null || KafkaNames.IsCritical(one.Key)))
         {
             AddList(Warnings, "Kafka settings are ignored unless you set KAFKA_CONFIG=env", all.Select(WithEquivalent));

@@ -28,6 +28,13 @@ internal static class KafkaNames
         + "connections.max.reauth.ms principal.builder.class create.topic.policy.class.name "
         + "alter.config.policy.class.name config.providers log.cleaner.enable";
 
+    /// <summary>Settings for access and retention, under names that no client has.</summary>
+    private const string OfBrokersOnly =
+        "listeners advertised.listeners listener.security.protocol.map listener.name.* authorizer.class.name "
+        + "super.users allow.everyone.* ssl.client.auth tls.client.auth sasl.enabled.mechanisms client.users "
+        + "delete.topic.enable log.dirs log.retention.ms log.retention.minutes log.retention.hours log.retention.bytes "
+        + "log.cleanup.policy log.cleaner.enable offsets.retention.minutes";
+
     /// <summary>Settings whose flag has the same name, with dashes.</summary>
     private const string SameName = "group.* offset* transaction* producer.* max.connections* connections.* "
         + "delete.topic.enable super.users allow.everyone.* sasl.enabled.mechanisms cluster.id";
@@ -50,6 +57,9 @@ internal static class KafkaNames
 
     /// <summary>Whether ignoring a setting, named without a listener, could expose or delete data.</summary>
     public static bool IsCritical(string key) => Matches(key, Critical);
+
+    /// <summary>Whether a setting must stop a broker that was not asked to apply Kafka's settings.</summary>
+    public static bool IsUnsafeToIgnore(string key) => Matches(key, OfBrokersOnly);
 
     /// <summary>Whether a text matches one of the space-separated wildcard patterns.</summary>
     public static bool Matches(string text, string patterns) =>

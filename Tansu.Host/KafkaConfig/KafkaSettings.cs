@@ -138,6 +138,9 @@ internal sealed class KafkaSettings
     /// <summary>The value that the user has given for one of Tansu's flags; null for none.</summary>
     public string? Own(BrokerFlag flag) => _given.GetValueOrDefault(flag.Variable) is { Length: > 0 } own ? own : null;
 
+    /// <summary>Whether the user has turned one of Tansu's flags on.</summary>
+    public bool IsOn(BrokerFlag flag) => Own(flag) is { } own && flag.Read(own) is { IsOk: true, ResultValue: true };
+
     /// <summary>Sets a flag to a setting's value, or to one derived from it. Does nothing without a setting.</summary>
     public void Set(BrokerFlag flag, KafkaSetting? source, string? derived = null)
     {

@@ -61,7 +61,11 @@ internal static class ListenerImport
             return [];
         }
 
-        var urls = listeners.Zip(addresses, static (listener, address) => listener.Url(Bound(address), address.Port));
+        var followsAdvertised = (bound ?? old.Bound) is null
+            && settings.Own(BrokerFlags.AdvertisedListenerUrl) is null
+            && !settings.IsOn(BrokerFlags.ListenOnAllAddresses);
+        var urls = listeners.Zip(addresses, (listener, address) => listener.Url(
+            Bound(address, followsAdvertised ? told.Find(one => one.Name == address.Name) : null), address.Port));
         settings.Set(BrokerFlags.ListenerUrl, source, string.Join(',', urls));
 
         // As in Kafka, the default is the listener's own address, and a missing host means this machine's name.
@@ -96,8 +100,11 @@ internal static class ListenerImport
         return (host ?? port, fits && (toldHost ?? toldPort) is { } told ? new(told.Name, told.Key, address) : null);
     }
 
-    /// <summary>Java binds a wildcard on both families.</summary>
-    private static string Bound(Address address) => address.IsWildcard ? AllAddresses : address.Host;
+    /// <summary>Java binds a wildcard on both families. An address that is only advertised may stay local.</summary>
+    private static string Bound(Address address, Address? advertised) =>
+        !address.IsWildcard ? address.Host
+        : Endpoint.HostToBind(advertised?.Host ?? "") is var host && host != Endpoint.AllAddresses ? host
+        : AllAddresses;
 
     private static IPHostEntry? TryResolve(string host)
     {

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Sockets;
 using Tansu.CommandLine;
 
@@ -11,18 +10,18 @@ namespace Tansu.Host.Network;
 internal sealed class ClosablePort : IDisposable
 {
     private readonly Lock _lock = new();
-    private readonly Func<Socket> _bindAgain;
-    private Socket? _socket;
+    private readonly Func<ListeningPort> _bindAgain;
+    private ListeningPort? _socket;
     private TaskCompletionSource? _reopened;
     private bool _isDisposed;
 
     /// <inheritdoc cref="ListenSocket.Bind"/>
     public ClosablePort(Endpoint endpoint, int backlog, string flag)
     {
-        _socket = ListenSocket.Bind(endpoint, backlog, flag);
-        var bound = (IPEndPoint)_socket.LocalEndPoint!;
+        _socket = new ListeningPort(endpoint, backlog, flag);
+        var bound = _socket.Bound;
         Number = bound.Port;
-        _bindAgain = () => ListenSocket.Bind(new Endpoint(bound.Address.ToString(), bound.Port), backlog, flag);
+        _bindAgain = () => new ListeningPort(bound, backlog, flag);
     }
 
     /// <summary>The port that was bound.</summary>
@@ -34,7 +33,7 @@ internal sealed class ClosablePort : IDisposable
     {
         while (true)
         {
-            Socket? socket;
+            ListeningPort? socket;
             Task? closed;
             lock (_lock)
             {
@@ -64,7 +63,7 @@ internal sealed class ClosablePort : IDisposable
     /// <summary>Closes the port, or lets <see cref="AcceptAsync"/> bind it again.</summary>
     public void SetClosed(bool isClosed)
     {
-        Socket? former = null;
+        ListeningPort? former = null;
         lock (_lock)
         {
             if (isClosed)

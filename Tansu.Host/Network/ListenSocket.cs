@@ -38,6 +38,12 @@ internal static class ListenSocket
 
     private static IPAddress Resolve(string host)
     {
+        // The default address must not depend on the resolver.
+        if (host.Equals(Endpoint.Loopback, StringComparison.OrdinalIgnoreCase))
+        {
+            return IPAddress.Loopback;
+        }
+
         // Prefer the IPv4 address of a name, as Kafka does.
         var all = IPAddress.TryParse(host, out var parsed) ? [parsed] : Dns.GetHostAddresses(host);
         var address = Array.Find(all, static one => one.AddressFamily == AddressFamily.InterNetwork) ?? all[0];

@@ -20,7 +20,7 @@ internal sealed class BrokerSetup
     /// <summary>The beginnings of the settings that this package decides, or that would have no effect.</summary>
     private static readonly string[] Fixed =
     [
-        "STORAGE_", "DATA_STORE", "LISTENER_", "ADVERTISED_", "METRICS_", "TLS_", "ADMIN_", "MEMORY_LIMIT", "SCHEMA_",
+        "STORAGE_", "DATA_STORE", "LISTEN", "ADVERTISED_", "METRICS_", "TLS_", "ADMIN_", "MEMORY_LIMIT", "SCHEMA_",
         "KAFKA_",
     ];
 

@@ -45,7 +45,7 @@ let private listening protocol host port = [ Listener.Unnamed(protocol, { Host =
 
 let private loopback = listening ListenerProtocol.Tcp "::1" 0
 
-let private encrypting = listening ListenerProtocol.Tls "::" 9092
+let private encrypting = listening ListenerProtocol.Tls "localhost" 9092
 
 /// Variables without which a setting is refused, because it would have no effect.
 let private companions flag =
@@ -53,6 +53,7 @@ let private companions flag =
     | "--tls-key"
     | "--tls-client-auth"
     | "--tls-client-ca" -> [ "TLS_CERTIFICATE", "c.pem" ]
+    | "--oauth-jwks-url" -> [ "OAUTH_ISSUER", "i"; "OAUTH_AUDIENCE", "a" ]
     | "--admin-user" -> [ "LISTENER_URL", "sasl+tcp://[::]:1" ]
     | _ -> []
 
@@ -92,13 +93,19 @@ let private rows = [
     |> also (fun it -> {
         it with
             Listeners = [
-                { it.Listeners.Head with Advertised = { Host = "kafka.example"; Port = 19092 } }
+                {
+                    it.Listeners.Head with
+                        Address = { Host = "::"; Port = 9092 }
+                        Advertised = { Host = "kafka.example"; Port = 19092 }
+                }
             ]
     })
+    row "--listen-on-all-addresses" BrokerFlags.ListenOnAllAddresses false "true" true
+    |> also (fun it -> { it with Listeners = listening ListenerProtocol.Tcp "::" 9092 })
     row
         "--metrics-listener-url"
         BrokerFlags.MetricsListenerUrl
-        { Endpoint = { Host = "::"; Port = 9100 }; Encrypts = false }
+        { Endpoint = { Host = "localhost"; Port = 9100 }; Encrypts = false }
         "tcp://[::]"
         { Endpoint = { Host = "::"; Port = 9100 }; Encrypts = false }
     row "--metrics-auth" BrokerFlags.MetricsAuthentication MetricsAuth.None "Metrics" MetricsAuth.Metrics
@@ -189,7 +196,7 @@ let private everySetting =
         testCase "nothing said: the defaults"
         <| fun () ->
             Expect.equal (options [] [] null) defaults "defaults"
-            Expect.equal defaults.Listeners (listening ListenerProtocol.Tcp "::" 9092) "the listener"
+            Expect.equal defaults.Listeners (listening ListenerProtocol.Tcp "localhost" 9092) "the listener"
 
         for row in rows do
             testCase $"{row.Name} has its default, and takes another value"
@@ -396,6 +403,75 @@ let private refusals =
             match parse [ "topic"; "list" ] [ "BOOTSTRAP_PASSWORD", "\"x\"" ] null with
             | UseCluster(settings, _) -> Expect.equal settings.Security.Password "x" "the tool"
             | other -> failtest $"{other}"
+
+        testCase "tokens need an issuer and an audience, unless these are waived"
+        <| fun () ->
+            let keys = "OAUTH_JWKS_URL", "https://a/b"
+
+            for given, missing in
+                [
+                    [], "set --oauth-issuer (OAUTH_ISSUER) and --oauth-audience"
+                    [ "OAUTH_ISSUER", "i" ], "set --oauth-audience"
+                    [ "OAUTH_AUDIENCE", "*"; "OAUTH_ISSUER", "" ], "set --oauth-issuer"
+                ] do
+                let text, exitCode = refusal [] (keys :: given) null
+                Expect.stringContains text missing "the remedy"
+                Expect.equal exitCode 2 text
+
+            let login =
+                (options [] [ keys; "OAUTH_ISSUER", "*"; "OAUTH_AUDIENCE", "a" ] null).Login
+
+            Expect.equal (login.TokenIssuer, login.TokenAudience) (null, "a") "a waived issuer"
+            options [] [ keys; "SASL_ENABLED_MECHANISMS", "PLAIN" ] null |> ignore
+
+        testCase "the ports default to loopback, unless another host is advertised or a container needs all"
+        <| fun () ->
+            for given, kafka, metrics in
+                [
+                    [], "localhost", "localhost"
+                    [ "ADVERTISED_LISTENER_URL", "tcp://LocalHost:19092" ], "localhost", "localhost"
+                    [ "ADVERTISED_LISTENER_URL", "tcp://[::1]:9092" ], "localhost", "localhost"
+                    [ "ADVERTISED_LISTENER_URL", "tcp://127.0.0.1:9092" ], "localhost", "localhost"
+                    [ "ADVERTISED_LISTENER_URL", "tcp://127.0.0.2:9092" ], "127.0.0.2", "localhost"
+                    [ "ADVERTISED_LISTENER_URL", "tcp://192.0.2.1:9092" ], "::", "localhost"
+                    [ "LISTENER_URL", "tcp://[::]:9092" ], "::", "localhost"
+                    [ "TLS_SELF_SIGNED", "tls" ], "localhost", "localhost"
+                    [ "LISTEN_ON_ALL_ADDRESSES", "true" ], "::", "::"
+                    [
+                        "LISTEN_ON_ALL_ADDRESSES", "true"
+                        "LISTENER_URL", "tcp://127.0.0.1:1"
+                        "METRICS_LISTENER_URL", "tcp://localhost:2"
+                    ],
+                    "127.0.0.1",
+                    "localhost"
+                ] do
+                let found = options [] given null
+                let hosts = found.Listeners.Head.Address.Host, found.MetricsAddress.Endpoint.Host
+                Expect.equal hosts (kafka, metrics) $"{given}"
+
+        testCase "an empty or misspelled variable stops the start if its default would lose or expose records"
+        <| fun () ->
+            for command in [ []; [ "check" ]; [ "verify-store" ] ] do
+                for dotEnv, remedy in
+                    [
+                        "STORAGE_ENGINE=", "STORAGE_ENGINE is empty"
+                        "STORAGE_ENGINE=\"\"", "STORAGE_ENGINE is empty"
+                        "TANSU_STORAGE_ENGINE=postgres://a:secret@b", "rename it to STORAGE_ENGINE"
+                        "storage_engine=s3://b", "rename it to STORAGE_ENGINE"
+                        "TANSU_STORAGE_ENGIN=s3://b", "rename it to STORAGE_ENGINE"
+                        "STANDBY_STOER=s3://b", "rename it to STANDBY_STORE"
+                        "TANSU_LISTENER_URL=sasl+tls://[::]:1", "rename it to LISTENER_URL"
+                    ] do
+                    let text, exitCode = refusal command [] dotEnv
+                    Expect.stringContains text remedy dotEnv
+                    Expect.equal (exitCode, text.Contains "secret") (2, false) text
+
+            let storeOf flags variables dotEnv =
+                (options flags variables dotEnv).Get BrokerFlags.StorageEngine
+
+            Expect.equal (storeOf [] [] "STANDBY_STORE=\nLISTENER_URL=") "file://./tansu-data" "no variable"
+            Expect.equal (storeOf [ "--storage-engine=s3://a" ] [] "STORAGE_ENGINE=") "s3://a" "a flag"
+            Expect.equal (storeOf [] [ "STORAGE_ENGINE", "s3://a" ] "TANSU_STORAGE_ENGINE=s3://b") "s3://a" "both"
 
         testCase "tokens need the keys of their issuer, whose URL has no password"
         <| fun () ->

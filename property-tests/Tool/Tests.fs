@@ -62,6 +62,7 @@ let tests =
             Copying.tests
             Tier.all CopyStatus.tests
             ClusterFiles.tests
+            SafeDefaults.tests
             Tier.all KafkaImages.tests
             Tier.all KafkaTools.tests
         ]

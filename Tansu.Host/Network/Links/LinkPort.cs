@@ -35,7 +35,8 @@ internal static class LinkPort
         }
 
         var isSet = options.Has(BrokerFlags.LinkUrl);
-        var host = isSet ? wanted.Host : IsWildcard(kafka.Host) ? PrivateAddress() : kafka.Host;
+        var followsKafka = options.Has(BrokerFlags.ListenerUrl) && !IsWildcard(kafka.Host);
+        var host = isSet ? wanted.Host : followsKafka ? kafka.Host : PrivateAddress();
         Socket socket;
         try
         {

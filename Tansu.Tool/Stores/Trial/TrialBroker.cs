@@ -121,6 +121,7 @@ internal sealed class TrialBroker(IReadOnlyDictionary<BrokerFlag, string?> setti
         start.Environment[BrokerFlags.ListenerUrl.Variable] = $"{Loopback}{Address.Port}";
         start.Environment[BrokerFlags.MetricsListenerUrl.Variable] = $"{Loopback}0";
         start.Environment[BrokerFlags.LinkUrl.Variable] = hasLinks ? $"{Loopback}0" : "none";
+        start.Environment[BrokerFlags.KafkaConfig.Variable] = "none";
         start.Environment[Marker] = "1";
         return start;
     }

@@ -168,27 +168,4 @@ let private decoys =
             Expect.equal (salts (directory [ "anna", kafkas ])) (salts byKafka) "other keys, or another broker"
             Expect.equal (List.distinct (salts byKafka)).Length names.Length "each name has its own"
 
-let private audience =
-    testCase "warnings name tokens that are valid for any service, or from any issuer"
-    <| fun () ->
-        for issuer, audiences, flags in
-            [
-                null, [], [ "--oauth-issuer"; "--oauth-audience" ]
-                "ours", [], [ "--oauth-audience" ]
-                null, [ "tansu" ], [ "--oauth-issuer" ]
-                "ours", [ "tansu" ], []
-            ] do
-            let lines = LogLines()
-            use log = LoggerConfiguration().WriteTo.Sink(lines).CreateLogger()
-
-            let tokens =
-                TokenSettings(Keys = Uri "file:///keys", Issuer = issuer, Audiences = audiences)
-
-            LoginSettings(Mechanisms = [ "OAUTHBEARER" ], Tokens = tokens).Warn log
-            let warnings = lines.AtLeast Events.LogEventLevel.Warning
-            Expect.equal warnings.Length flags.Length $"{flags}"
-
-            for warning, flag in List.zip warnings flags do
-                Expect.stringContains warning $"Set {flag}" "what to do"
-
-let tests = testList "guessing" [ queue; delays; decoys; audience ]
+let tests = testList "guessing" [ queue; delays; decoys ]

@@ -141,6 +141,8 @@ let tests =
                     [
                         "--listener-url"
                         "sasl+tcp://127.0.0.1:0"
+                        "--oauth-issuer=*"
+                        "--oauth-audience=*"
                         "--oauth-jwks-url"
                         string published.Url
                     ],

@@ -79,6 +79,22 @@ let rows = [
         Expect.equal broker.Process.Bootstrap address "the address"
         Expect.isTrue (isServed (broker.Connect().Metadata)) "served"
 
+    row "--listen-on-all-addresses" "moves both default ports from loopback to all addresses"
+    <| fun given ->
+        for flags, host in [ [], "localhost"; given "true", "[::]" ] do
+            let script = "ip link set lo up && exec \"$@\""
+            let alone = [ "unshare"; "--map-root-user"; "--net"; "sh"; "-c"; script; "sh" ]
+            Machine.need "iproute2"
+
+            use broker =
+                new FlaggedBroker(flags, [ "LISTENER_URL", ""; "METRICS_LISTENER_URL", "" ], alone @ tansu)
+
+            let sockets = System.IO.File.ReadAllText $"/proc/{broker.Process.ProcessId}/net/tcp"
+            Expect.equal (Regex.Count(sockets, " 0100007F:(2384|238C) ")) (if flags.IsEmpty then 2 else 0) sockets
+
+            for port in [ 9092; 9100 ] do
+                Expect.stringContains broker.Process.Log $"tcp://{host}:{port}" "the address"
+
     brokerRow "--advertised-listener-url" "tcp://told.invalid:1234" [] "is told to clients"
     <| fun broker ->
         let told = Array.exactlyOne (broker.Connect().Metadata().Brokers)

@@ -192,6 +192,8 @@ let private accepts (broker: FlaggedBroker) (token: string) =
     logsIn (broker.Connect()) "OAUTHBEARER" $"n,,\001auth=Bearer {token}\001\001"
 
 /// Makes a row whose flag tells two tokens apart. Each has the seconds until it expires, and a further claim.
+let private anyClaims = [ "OAUTH_ISSUER", "*"; "OAUTH_AUDIENCE", "*" ]
+
 let private tokenRow flag value effect accepted refused =
     row flag effect (fun given ->
         use files = new Files()
@@ -199,7 +201,7 @@ let private tokenRow flag value effect accepted refused =
         issuer.Publish()
 
         use broker =
-            new FlaggedBroker(given value, [ asksForLogin; "OAUTH_JWKS_URL", string issuer.Url ])
+            new FlaggedBroker(given value, [ asksForLogin; "OAUTH_JWKS_URL", string issuer.Url ] @ anyClaims)
 
         let token (seconds: int64, claim: string, text: string) =
             let expires = DateTimeOffset.UtcNow.ToUnixTimeSeconds() + seconds
@@ -223,7 +225,7 @@ let private groups =
             "SCHEMA_REGISTRY_LISTENER_URL", "tcp://127.0.0.1:0"
         ]
 
-        use broker = new FlaggedBroker(given "realm.roles", variables)
+        use broker = new FlaggedBroker(given "realm.roles", variables @ anyClaims)
         let expires = DateTimeOffset.UtcNow.ToUnixTimeSeconds() + 600L
 
         let signed (claim: string) =
@@ -285,7 +287,10 @@ let private tokens = [
         use files = new Files()
         let published, other = Issuer files.Path, Issuer files.Path
         published.Publish()
-        use broker = new FlaggedBroker(given (string published.Url), [ asksForLogin ])
+
+        use broker =
+            new FlaggedBroker(given (string published.Url), asksForLogin :: anyClaims)
+
         Expect.isTrue (accepts broker (published.Sign(claims 600 ""))) "the published key"
         Expect.isFalse (accepts broker (other.Sign(claims 600 ""))) "another key"
 

@@ -11,7 +11,33 @@ open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.Waiting
 
-let tests =
+let private loopback =
+    testCase "localhost accepts on both loopback addresses, even after it was closed" (fun () ->
+        use port =
+            new ClosablePort({ Host = "localhost"; Port = Machine.freePort () }, 100, "--listener-url")
+
+        let addresses = [
+            IPAddress.Loopback
+            if
+                NetworkInformation.NetworkInterface.GetAllNetworkInterfaces()
+                |> Seq.collect _.GetIPProperties().UnicastAddresses
+                |> Seq.exists (fun one -> one.Address.Equals IPAddress.IPv6Loopback)
+            then
+                IPAddress.IPv6Loopback
+        ]
+
+        for _ in 1..2 do
+            for address in addresses @ addresses do
+                let accepting = port.AcceptAsync(CancellationToken.None).AsTask()
+                use client = new Socket(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp)
+                client.Connect(address, port.Number)
+                use served = accepting.WaitAsync(patience).Result
+                Expect.equal served.RemoteEndPoint client.LocalEndPoint "the client"
+
+            port.SetClosed true
+            port.SetClosed false)
+
+let private closing =
     testCase "a closed port refuses connections, and opens again even after another process has used it" (fun () ->
         use port =
             new ClosablePort({ Host = "127.0.0.1"; Port = Machine.freePort () }, 100, "--listener-url")
@@ -42,3 +68,5 @@ let tests =
 
         until "the port is bound again" (fun () -> not (accept().IsFaulted))
         Expect.isTrue (isOpen ()) "the check passes")
+
+let tests = TestList([ closing; loopback ], Normal)

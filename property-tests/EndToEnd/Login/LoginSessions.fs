@@ -55,6 +55,8 @@ type private Scene(scratch: Scratch) =
                 "wanted"
                 "--tls-principal-mapping-rules"
                 "RULE:^.*CN=([^,]+).*$/$1/"
+                "--oauth-issuer=*"
+                "--oauth-audience=*"
                 "--oauth-jwks-url"
                 string issuer.Url
                 "--connections-max-reauth-ms"

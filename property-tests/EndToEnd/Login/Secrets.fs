@@ -65,6 +65,8 @@ let private nowhere =
                         files.Write("server.pem", server.Pem)
                         "--tls-key"
                         files.Write("server.key", server.KeyPem)
+                        "--oauth-issuer=*"
+                        "--oauth-audience=*"
                         "--oauth-jwks-url"
                         string issuer.Url
                         "--log-level"

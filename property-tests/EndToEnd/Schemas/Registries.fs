@@ -128,7 +128,7 @@ let private secured =
 
         let flags =
             "--listener-url sasl+tcp://127.0.0.1:0 --schema-registry-listener-url tls://127.0.0.1:0 "
-            + $"--tls-self-signed {scratch.Path} --oauth-jwks-url {published.Url}"
+            + $"--tls-self-signed {scratch.Path} --oauth-jwks-url {published.Url} --oauth-issuer * --oauth-audience *"
 
         use broker = new FlaggedBroker(words flags, ConsoleRig.firstUser)
         IO.File.WriteAllText($"{scratch.Path}/a.avsc", "\"int\"")

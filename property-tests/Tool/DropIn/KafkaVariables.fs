@@ -78,17 +78,62 @@ let tests =
         testCase "by default there is one warning with the equivalents, and no effect"
         <| fun () ->
             let ignored =
-                KafkaImport(Map(kafka "CFG_NUM_PARTITIONS=x LOG_RETENTION_HOURS=-1 NODE_ID=1 SASL_X=a-secret"))
+                KafkaImport(Map(kafka "CFG_NUM_PARTITIONS=x MESSAGE_MAX_BYTES=1 NODE_ID=1 SASL_X=a-secret"))
 
             Expect.equal (ignored.Variables.Count, ignored.TopicDefaults.Count) (0, 0) "effects"
 
             Seq.exactlyOne ignored.Warnings
             |> has [
                 "PARTITIONS (use DEFAULT_PARTITIONS)"
-                "log.retention.ms"
+                "message.max.bytes"
                 "ID (not needed)"
                 "X (no equivalent)"
             ]
+
+        testCase "a broker's settings for access and retention are applied, waived or fatal, but never just ignored"
+        <| fun () ->
+            for setting in
+                [
+                    "LISTENERS=SASL_PLAINTEXT://:1"
+                    "CFG_LISTENER_SECURITY_PROTOCOL_MAP=A:SSL"
+                    "LISTENER_NAME_A_PLAIN_SASL_JAAS_CONFIG=a-secret"
+                    "AUTHORIZER_CLASS_NAME=a"
+                    "SSL_CLIENT_AUTH=required"
+                    "LOG_RETENTION_MS=-1"
+                    "LOG_DIRS=/volume"
+                ] do
+                Expect.throwsC (fun () -> KafkaImport(Map(kafka setting)) |> ignore) (fun failure ->
+                    failure.Message
+                    |> has [ fst (kafka setting).Head; "KAFKA_CONFIG=env"; "KAFKA_CONFIG=none" ]
+
+                    Expect.isFalse (failure.Message.Contains "-secret") failure.Message)
+
+                Expect.isEmpty (KafkaImport(Map(kafka $"CONFIG=none {setting}")).Warnings) setting
+
+            let ofApplications =
+                "SECURITY_PROTOCOL=SASL_SSL SASL_JAAS_CONFIG=a SSL_KEYSTORE_LOCATION=a LISTENER_CONCURRENCY=2 LOG_DIR=a"
+
+            Expect.isEmpty (KafkaImport(Map(kafka ofApplications)).Variables) "the settings of applications"
+
+        testCase "the store is in log.dirs, unless that is a sample value or has Kafka's own files"
+        <| fun () ->
+            use scratch = new Scratch()
+
+            let storeOf (given: string) =
+                (import (kafka given)).Variables.TryGetValue "STORAGE_ENGINE" |> snd
+
+            let expectRejected (reason: string) given =
+                Expect.throwsC (fun () -> storeOf given |> ignore) (_.Message >> has [ reason; "set STORAGE_ENGINE" ])
+
+            let both = $"LOG_DIRS={scratch.Path}/a,{scratch.Path}/b/"
+            Expect.equal (storeOf both) $"file://{scratch.Path}/a/tansu-data" "a new store"
+            Expect.equal (storeOf $"LOG_DIR={scratch.Path}/b") $"file://{scratch.Path}/b/tansu-data" "log.dir"
+            IO.Directory.CreateDirectory $"{scratch.Path}/b/tansu-data" |> ignore
+            Expect.equal (storeOf both) $"file://{scratch.Path}/b/tansu-data" "an existing store"
+            IO.Directory.CreateDirectory $"{scratch.Path}/a/tansu-data" |> ignore
+            expectRejected "both" both
+            save scratch "meta.properties" "" |> ignore
+            expectRejected "Kafka's own files" $"LOG_DIRS={scratch.Path}"
 
         testCase "variables of Kubernetes and of clients cause no warning"
         <| fun () ->
@@ -117,6 +162,13 @@ let tests =
                     kafka "ZOOKEEPER_CONNECT=z:1 ADVERTISED_LISTENERS=PLAINTEXT://k:1",
                     "PLAINTEXT=tcp://[::]:1",
                     "PLAINTEXT=tcp://k:1"
+                    kafka "ADVERTISED_LISTENERS=PLAINTEXT://localhost:1",
+                    "PLAINTEXT=tcp://localhost:1",
+                    "PLAINTEXT=tcp://localhost:1"
+                    ("LISTEN_ON_ALL_ADDRESSES", "true")
+                    :: kafka "ADVERTISED_LISTENERS=PLAINTEXT://localhost:1",
+                    "PLAINTEXT=tcp://[::]:1",
+                    "PLAINTEXT=tcp://localhost:1"
                     kafka "LISTENERS=plaintext://[::1]:1", "PLAINTEXT=tcp://[::1]:1", "PLAINTEXT=tcp://[::1]:1"
                 ] do
                 let found = (import given).Variables
@@ -305,11 +357,11 @@ let tests =
         <| fun () ->
             use scratch = new Scratch()
             let file = save scratch "p" "bootstrap.servers=a:1\ncompression.type=gzip"
-            let found = import (("KAFKA_CONFIG", file) :: kafka "LOG_RETENTION_HOURS=1")
+            let found = import (("KAFKA_CONFIG", file) :: kafka "MESSAGE_MAX_BYTES=1")
             Expect.isEmpty found.TopicDefaults "defaults"
 
             String.concat "\n" found.Warnings
-            |> has [ "configures a Kafka client"; "KAFKA_LOG_RETENTION_HOURS" ]
+            |> has [ "configures a Kafka client"; "KAFKA_MESSAGE_MAX_BYTES" ]
 
         testCase "a setting that cannot be honored stops the start, and the error has no secret"
         <| fun () ->

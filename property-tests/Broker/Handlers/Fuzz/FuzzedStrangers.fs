@@ -258,6 +258,8 @@ let private realBroker =
                     "256MiB"
                     "--failed-authentication-delay-ms"
                     "0"
+                    "--oauth-issuer=*"
+                    "--oauth-audience=*"
                     "--oauth-jwks-url"
                     string issuer.Url
                 ],

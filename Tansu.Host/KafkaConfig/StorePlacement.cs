@@ -2,20 +2,20 @@ using Tansu.Codec.Platform;
 
 namespace Tansu.Host.KafkaConfig;
 
-/// <summary>Finds the volume that a container mounts for Kafka, in which the store gets a folder of its own.</summary>
-internal static class ImageVolume
+/// <summary>Finds the directory for Kafka's records, in which the store gets a folder of its own.</summary>
+internal static class StorePlacement
 {
     private const string Folder = "tansu-data";
 
     /// <summary>Returns the store's directory. The order is an existing store, a mount, the image's volume.</summary>
-    public static string Place(KafkaSettings settings)
+    public static string InImage(KafkaSettings settings)
     {
         var named = Array.ConvertAll(settings.Use("log.dirs", "log.dir")?.Items ?? [], Path.GetFullPath);
         string[] places = [.. named, .. KafkaImagePaths.DataDirectories];
 
         // A read-only container has a tmpfs at /tmp, which is not meant for records unless log.dirs says so.
         var hasOwn = KafkaImagePaths.IsOnVolume(KafkaImagePaths.OwnVolume);
-        var place = Array.Find(places, static one => Directory.Exists(Path.Combine(one, Folder)))
+        var place = Array.Find(places, HasStore)
             ?? Array.Find(places, one => KafkaImagePaths.IsOnVolume(one, skipsTmp: hasOwn && !named.Contains(one)))
             ?? KafkaImagePaths.OwnVolume;
         var earlier = Path.Combine(KafkaImagePaths.OwnVolume, Folder);
@@ -36,6 +36,43 @@ internal static class ImageVolume
         return Path.Combine(place, Folder);
     }
 
+    /// <summary>Returns the store's directory in <c>log.dirs</c>; null if it stays in the working directory.</summary>
+    /// <exception cref="KafkaConfigException">There are several stores, or Kafka itself uses the directory.</exception>
+    public static string? OutsideImage(KafkaSettings settings)
+    {
+        if ((settings.Peek("log.dirs") ?? settings.Peek("log.dir")) is not { } setting)
+        {
+            return null;
+        }
+
+        var here = Path.GetFullPath(".");
+        string[] named = [.. setting.Items.Select(Path.GetFullPath).Select(Path.TrimEndingDirectorySeparator)];
+        string[] used = [.. named.Append(here).Distinct().Where(HasStore)];
+        if (used is [var first, var second, ..])
+        {
+            throw setting.Error(
+                $"both {Path.Combine(first, Folder)} and {Path.Combine(second, Folder)} exist; "
+                + "set STORAGE_ENGINE to the one with this cluster's records");
+        }
+
+        var place = used.FirstOrDefault() ?? Array.Find(named, one => IsMeantForRecords(one, here));
+        if (!named.Contains(place))
+        {
+            return null;
+        }
+
+        // Kafka does not start if its directory has a folder that belongs to no partition.
+        if (used is [] && (File.Exists(Path.Combine(place!, "meta.properties")) || HasRecords(place!)))
+        {
+            throw setting.Error(
+                $"{place} has Kafka's own files, which Tansu cannot read; set STORAGE_ENGINE to another directory, "
+                + "and copy the records with `tansu mirror`");
+        }
+
+        settings.Use("log.dirs", "log.dir");
+        return Path.Combine(place!, Folder);
+    }
+
     /// <summary>Says which user can write to a store's directory. Bitnami's user, for example, is 1001.</summary>
     public static string AccessRemedy(string directory)
     {
@@ -47,6 +84,18 @@ internal static class ImageVolume
         var user = PrivateFiles.OwnerOf(directory)?.User ?? 0;
         return $"To run as the owner of {directory}, add `user: \"{user}\"` to the service, "
             + $"or `runAsUser: {user}` in Kubernetes.";
+    }
+
+    private static bool HasStore(string place) => Directory.Exists(Path.Combine(place, Folder));
+
+    /// <summary>Kafka's sample files name a folder in /tmp, and a container may have its volume elsewhere.</summary>
+    private static bool IsMeantForRecords(string place, string workingDirectory)
+    {
+        var isSample = KafkaImagePaths.SampleDirectories.Contains(place);
+        var worksInVolume = Path.GetDirectoryName(workingDirectory) is { } parent
+            && KafkaImagePaths.IsOnVolume(workingDirectory)
+            && !KafkaImagePaths.IsOnVolume(parent);
+        return KafkaImagePaths.IsOnVolume(place, skipsTmp: true) || !(isSample || worksInVolume);
     }
 
     /// <summary>Whether a topic's directory, as Kafka names it, has a segment that is not empty.</summary>
