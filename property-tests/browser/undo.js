@@ -109,7 +109,7 @@ async function records(user, admin, time) {
     await see('Keeps records for 2 h.');
     await closed(page);
     await undoFromAudit(user, 'change topic configs earlier');
-    await seePlan(user, 'Settings: retention.ms=864000000');
+    await seePlan(user, 'Settings: retention.bytes=-1, retention.ms=-1', 'keeps its records until you delete it');
     await press('Cancel');
     await closed(page);
 }
