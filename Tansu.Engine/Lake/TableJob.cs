@@ -245,6 +245,11 @@ internal sealed class TableJob
         var outcome = FeedOutcome.Complete;
         if (TableScheduleModule.isCommitDue(NowMs, config, Report, Ends, _schedule))
         {
+            if (table.Status.LastCommit is null)
+            {
+                await _options.Lake.RequireNoExpiryAsync(_topic.Name, cancellationToken);
+            }
+
             var (begunMs, ends) = (NowMs, Ends.ToArray());
             var laterEnds = config.LakeUpserts ? await ReadEndsAsync().WaitAsync(cancellationToken) : ends;
             var origins = LakeRules.originsOf(_catalog.State, _topic.Id);

@@ -23,6 +23,20 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
         _ => place.Name,
     };
 
+    public BucketPolicies Policies => _client.Policies;
+
+    /// <summary>Rejects the folder of a new table if a lifecycle rule would delete its files.</summary>
+    /// <exception cref="LakeException">The bucket has announced such a rule.</exception>
+    public async Task RequireNoExpiryAsync(string table, CancellationToken cancellationToken)
+    {
+        // Readers that list a folder skip names with a leading underscore.
+        await _client.ProbeAsync(KeyOf($"{table}/_{StoreVerifier.ScratchName()}"), cancellationToken);
+        if (Policies.ExpiresIn(table))
+        {
+            throw new LakeException($"{Policies.Expiry} Remove the rule, or exclude the table's folder.");
+        }
+    }
+
     public async Task<byte[]?> ReadAsync(string path, CancellationToken cancellationToken) =>
         (await _client.GetAsync(KeyOf(path), long.MaxValue, cancellationToken))?.Bytes;
 

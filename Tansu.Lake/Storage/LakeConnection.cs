@@ -35,6 +35,9 @@ public sealed class LakeConnection : IAsyncDisposable
     /// <summary>The catalog that gets the commits of Iceberg tables; null if the files alone decide.</summary>
     public RestCatalog? Catalog { get; }
 
+    /// <summary>Describes a lifecycle rule that will delete files of the lake; null if none is announced.</summary>
+    public string? Expiry => (Files as BucketLake)?.Policies.Expiry;
+
     private Func<string, ILakeFiles>? OpenPlace { get; init; }
 
     /// <summary>Opens the lake of a URL.</summary>
@@ -83,6 +86,10 @@ public sealed class LakeConnection : IAsyncDisposable
             throw new StoreRefusedException($"--lake-url: {refusal.Message}", refusal);
         }
     }
+
+    /// <inheritdoc cref="BucketLake.RequireNoExpiryAsync"/>
+    public Task RequireNoExpiryAsync(string table, CancellationToken cancellationToken) =>
+        (Files as BucketLake)?.RequireNoExpiryAsync(table, cancellationToken) ?? Task.CompletedTask;
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()

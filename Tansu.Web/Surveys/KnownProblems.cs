@@ -117,7 +117,8 @@ internal static class KnownProblems
         problems.Add(
             "lifecycle",
             BucketPolicies.ExpiryRemedy,
-            () => cluster.Buckets.Select(static bucket => bucket.Expiry).OfType<string>().FirstOrDefault());
+            () => cluster.Buckets.Select(static bucket => bucket.Expiry).OfType<string>().FirstOrDefault()
+                ?? cluster.Lake?.Expiry);
         problems.Add("replication", PostgresStandbys.Remedy, () => cluster.DatabaseStandbys?.Risk);
 
         AddRequests(problems, "data-store", "Reads from the data store", cluster.DataStoreMonitor?.Reads);

@@ -30,6 +30,9 @@ public sealed class BucketPolicies(string name, StoreOptions options)
     public string? Expiry =>
         _expiry is { } known ? $"A lifecycle rule will delete objects of {name} ({known.Rule})." : null;
 
+    /// <summary>Whether the last announcement was for an object in a folder of this name.</summary>
+    internal bool ExpiresIn(string folder) => _expiry?.Folder.EndsWith($"/{folder}/", StringComparison.Ordinal) == true;
+
     /// <summary>Rejects a bucket that has announced a rule.</summary>
     /// <exception cref="StoreRefusedException">The bucket will delete objects.</exception>
     internal void RequireNoExpiry()

@@ -333,6 +333,13 @@ internal sealed class S3Client : IAsyncDisposable
         }
     }
 
+    /// <summary>Writes and deletes a scratch object, whose response shows <see cref="Policies"/> any rule.</summary>
+    public async Task ProbeAsync(string key, CancellationToken cancellationToken)
+    {
+        await PutAsync(key, new ReadOnlySequence<byte>("probe"u8.ToArray()), cancellationToken).ConfigureAwait(false);
+        await DeleteAsync([key], cancellationToken).Settled();
+    }
+
     /// <inheritdoc cref="IScratchLogs.FindUnsafeLocationAsync"/>
     public async Task<string?> FindUnsafeLocationAsync(bool mustKnow, CancellationToken cancellationToken)
     {

@@ -1,5 +1,4 @@
 using System.Buffers;
-using Tansu.Adapters.Threads;
 using Tansu.Domain.Writers;
 
 namespace Tansu.Adapters.Stores;
@@ -411,15 +410,14 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     }
 
     /// <summary>
-    /// Writes a scratch object, since the response announces a lifecycle rule. The cluster object cannot serve for
-    /// that: once it exists, the next start would find a cluster that must keep running.
+    /// The cluster object cannot serve as the probe: once it exists, the next start would find a cluster that must keep
+    /// running.
     /// </summary>
     private async Task RequireNoExpiryAsync(CancellationToken cancellationToken)
     {
-        var key = _client.Settings.Prefix + StoreVerifier.ScratchName();
         try
         {
-            await _client.PutAsync(key, new ReadOnlySequence<byte>("probe"u8.ToArray()), cancellationToken)
+            await _client.ProbeAsync(_client.Settings.Prefix + StoreVerifier.ScratchName(), cancellationToken)
                 .ConfigureAwait(false);
         }
         catch (StoreUnavailableException denied) when (denied.IsDenial)
@@ -427,7 +425,6 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
             throw S3Errors.AtOpen(_client.Settings, denied.InnerException!);
         }
 
-        await _client.DeleteAsync([key], cancellationToken).Settled();
         _client.Policies.RequireNoExpiry();
     }
 
