@@ -168,7 +168,7 @@ module Acl =
         // Subjects are authorized as topics, and may have colons and slashes.
         elif
             resource.Type = ResourceType.Topic
-            && name.AsSpan().ContainsAny(" ?,;[]^|\\\"'".AsSpan())
+            && name.AsSpan().ContainsAny(" ?+%,;()[]{}^|\\\"'".AsSpan())
         then
             Some $"no topic can be named '{name}'; a rule has one name or prefix, not a list or a pattern"
         else
@@ -182,6 +182,10 @@ module Acl =
         // A certificate's subject can be CN=*.example.com.
         | [| "User" | "Group"; name |] when name.Contains '*' && not (name.Contains '=') ->
             Some $"the * in '{principal}' is not a wildcard; only {Everybody} matches several users"
+        | [| "User" | "Group"; name |] when name.Contains ',' && not (name.Contains '=') ->
+            Some $"'{principal}' is a list, but a rule has one principal"
+        | [| "User" | "Group"; name |] when name.StartsWith("User:", StringComparison.Ordinal) ->
+            Some $"'{principal}' has two types"
         | [| "User" | "Group"; _ |] -> None
         | _ -> Some $"the principal '{principal}' must begin with User: or Group: (case-sensitive)"
 
@@ -192,12 +196,14 @@ module Acl =
         findInertName acl.Resource
         |> Option.orElse (findInertPrincipal acl.Entry.Principal)
         |> Option.orElse (
-            if host = Wildcard || isRange host || (tryAddress host).IsSome then
+            if host = "0.0.0.0" || host = "::" then
+                Some $"no client has the address {host}; for all hosts, use *"
+            elif host = Wildcard || isRange host || (tryAddress host).IsSome then
                 None
             else
                 Some $"the host '{host}' is not an IP address, a CIDR range or *"
         )
-        |> Option.map (fun reason -> $"this ACL would never match: {reason}")
+        |> Option.map (fun reason -> $"this ACL would never match: {reason}. To create it anyway, use kafka-acls")
 
     /// Whether a pattern covers the resource with this name.
     let covers (name: string) (pattern: ResourcePattern) =

@@ -340,7 +340,7 @@ let private inert =
         let host name = { usual with Entry.Host = name }
 
         for acl in
-            List.map named [ "hr.*"; "hr.?"; "a,b"; " a"; "a b"; "^hr" ]
+            List.map named [ "hr.*"; "hr.?"; "hr.+"; "hr.%"; "a,b"; " a"; "a b"; "^hr" ]
             @ List.map prefix [ "*"; "hr.*" ]
             @ List.map group [ "shop-*"; "shop " ]
             @ List.map user [
@@ -351,8 +351,10 @@ let private inert =
                 "User:svc-*"
                 "Group:*"
                 "Role:a"
+                "User:a,b"
+                "User:User:a"
             ]
-            @ List.map host [ "localhost"; "10.0.0.*"; "10.1"; " 10.0.0.1"; "::ffff:10.0.0.1" ] do
+            @ List.map host [ "localhost"; "0.0.0.0"; "10.0.0.*"; "10.1"; " 10.0.0.1"; "::ffff:10.0.0.1" ] do
             Expect.isOk (Acl.validate acl) $"{acl.Resource.Name} {acl.Entry.Principal} {acl.Entry.Host}"
             Expect.isSome (Acl.findInert acl) $"{acl.Resource.Name} {acl.Entry.Principal} {acl.Entry.Host}"
 
