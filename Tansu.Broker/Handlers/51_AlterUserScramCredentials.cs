@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Microsoft.FSharp.Core;
 using Tansu.Broker.Access;
 using Tansu.Broker.Login;
@@ -15,6 +16,11 @@ namespace Tansu.Broker.Handlers;
 internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
     : Handler<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>
 {
+    private const int MaxRemembered = 10_000;
+
+    /// <summary>A client that deletes both mechanisms in turn must not fail on the one that has gone.</summary>
+    private readonly ConcurrentDictionary<(string User, ScramVariant Variant), bool> _deletedLeftovers = new();
+
     private static readonly AlteredResult Repeated = new(ErrorCode.DuplicateResource, "A user credential cannot be altered twice in the same request");
 
     public override async ValueTask<AlterUserScramCredentialsResponse?> HandleAsync(
@@ -26,6 +32,10 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
         var upsertions = request.Upsertions.Select(static upsertion => new Change(upsertion.Name, upsertion.Mechanism, upsertion));
 
         await broker.RenewCatalogAsync();
+        if (_deletedLeftovers.Count > MaxRemembered)
+        {
+            _deletedLeftovers.Clear();
+        }
 
         // Submit the changes of all users at once, so that they share a commit.
         var results = await SideBySide.RunAsync(deletions.Concat(upsertions).GroupBy(static change => change.User, StringComparer.Ordinal), async user =>
@@ -52,34 +62,38 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
             ? FSharpValueOption<ScramCredential>.NewValueSome(
                 ScramKeys.OfSalted(mechanism, given.SaltedPassword.Span, given.Salt.ToArray(), given.Iterations).Credential)
             : default;
-        var command = SecurityCommand.NewAlterCredential(change.User, (ScramVariant)change.Mechanism, credential);
-        var leftover = isRepeated ? null : FindLeftover(context, change.User, mechanism);
-        var result = await broker.AlterAsync(context, CatalogCommand.NewAlterSecurity(command, isRepeated));
-        if (result.Error != ErrorCode.None || isRepeated)
+        var variant = (ScramVariant)change.Mechanism;
+        if (isRepeated)
         {
-            return result.Error != ErrorCode.None ? result : Repeated;
+            var judged = await SubmitAsync(variant, credential, validateOnly: true);
+            return judged.Error != ErrorCode.None ? judged : Repeated;
         }
 
-        return leftover is null ? result : await DeleteAsync(context, change.User, leftover);
-    }
+        // Tansu's own clients change both mechanisms, one after the other.
+        var leftover = context.ClientId is "tansu" or "tansu-console"
+            ? default
+            : ScramUserModule.leftover(variant, credential, broker.Logins.Users.StoredUser(change.User));
 
-    /// <summary>
-    /// Finds the other mechanism, if Tansu has added it with the password that is now replaced or deleted. Tansu's own
-    /// clients change both mechanisms, one after the other.
-    /// </summary>
-    private ScramMechanism? FindLeftover(RequestContext context, string user, ScramMechanism changed)
-    {
-        var keys = broker.Logins.Users.KeysOf(user);
-        return keys.Length < 2 || context.ClientId is "tansu" or "tansu-console"
-            ? null
-            : Array.Find(keys, one => one.Mechanism != changed && one.Keys.AreOfSharedPassword).Mechanism;
-    }
+        // The old password goes first: after the change, a retry could no longer recognize it.
+        if (leftover.IsSome && (await SubmitAsync(variant, credential, validateOnly: true)).Error == ErrorCode.None)
+        {
+            var deleted = await SubmitAsync(leftover.Value, default, validateOnly: false);
+            if (deleted.Error is not (ErrorCode.None or ErrorCode.ResourceNotFound))
+            {
+                return deleted;
+            }
 
-    private async Task<AlteredResult> DeleteAsync(RequestContext context, string user, ScramMechanism mechanism)
-    {
-        var command = SecurityCommand.NewAlterCredential(user, mechanism.Variant, default);
-        var result = await broker.AlterAsync(context, CatalogCommand.NewAlterSecurity(command, false));
-        return result.Error == ErrorCode.ResourceNotFound ? new AlteredResult(ErrorCode.None, null) : result;
+            _deletedLeftovers[(change.User, leftover.Value)] = true;
+        }
+
+        var result = await SubmitAsync(variant, credential, validateOnly: false);
+        var wasLeftover = _deletedLeftovers.TryRemove((change.User, variant), out _);
+        return wasLeftover && result.Error == ErrorCode.ResourceNotFound ? new(ErrorCode.None, null) : result;
+
+        Task<AlteredResult> SubmitAsync(ScramVariant of, FSharpValueOption<ScramCredential> to, bool validateOnly) =>
+            broker.AlterAsync(
+                context,
+                CatalogCommand.NewAlterSecurity(SecurityCommand.NewAlterCredential(change.User, of, to), validateOnly));
     }
 
     /// <summary>The change of a user's credentials for one mechanism.</summary>

@@ -1,6 +1,5 @@
 using System.Numerics;
 using System.Security.Cryptography;
-using Tansu.Codec;
 using Tansu.Domain;
 
 namespace Tansu.Broker.Login;
@@ -30,10 +29,6 @@ internal sealed class ScramKeys(byte[] salt, byte[] storedKey, byte[] serverKey,
     /// <summary>How often the password was hashed.</summary>
     public int Iterations => iterations;
 
-    /// <summary>Whether Tansu has derived the keys from a password that it set for both mechanisms.</summary>
-    public bool AreOfSharedPassword =>
-        iterations == ScramUserModule.LeastIterations && ScramSalt.IsForBothMechanisms(salt);
-
     /// <summary>The keys as the catalog has them.</summary>
     public ScramCredential Credential => new(salt, storedKey, serverKey, iterations);
 
@@ -47,9 +42,11 @@ internal sealed class ScramKeys(byte[] salt, byte[] storedKey, byte[] serverKey,
         mechanism.Sign(saltedPassword, "Server Key"u8),
         iterations);
 
-    /// <summary>Derives the keys from a password, which serves both mechanisms.</summary>
-    public static ScramKeys Of(ScramMechanism mechanism, string password) =>
-        Of(mechanism, password, ScramSalt.Create(isForOneMechanism: false));
+    /// <summary>Makes a random salt. A password for both mechanisms has the same salt in both.</summary>
+    public static byte[] NewSalt() => RandomNumberGenerator.GetBytes(ScramUserModule.SaltBytes);
+
+    /// <summary>Derives the keys from a password, with a random salt.</summary>
+    public static ScramKeys Of(ScramMechanism mechanism, string password) => Of(mechanism, password, NewSalt());
 
     /// <summary>Derives the keys from a password and a salt.</summary>
     public static ScramKeys Of(ScramMechanism mechanism, string password, byte[] salt)
@@ -61,7 +58,7 @@ internal sealed class ScramKeys(byte[] salt, byte[] storedKey, byte[] serverKey,
     /// Creates keys that no password matches, in the form of others. A login of an unknown user then looks like one
     /// with a wrong password. The salt depends only on the name and the secret, so that each attempt gets the same.
     /// </summary>
-    /// <param name="mechanism">The variant of SCRAM.</param>
+    /// <param name="mechanism">The variant of SCRAM from which the salt is derived.</param>
     /// <param name="user">The unknown user.</param>
     /// <param name="secret">The secret that hides that the salt is made up.</param>
     /// <param name="like">The keys of another user.</param>

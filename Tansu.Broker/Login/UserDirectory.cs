@@ -36,15 +36,18 @@ internal sealed class UserDirectory(Func<CatalogState> catalog)
            select (mechanism, keys),
     ];
 
+    /// <summary>A user as the catalog has it.</summary>
+    public ScramUser StoredUser(string user) => Security.user(user, catalog().Security);
+
     /// <summary>Rejects the logins of these users on this broker, until they get a new password.</summary>
     public void Reject(IEnumerable<string> users) =>
-        _rejected = users.ToDictionary(static user => user, user => Security.user(user, catalog().Security));
+        _rejected = users.ToDictionary(static user => user, StoredUser);
 
     /// <summary>Finds the keys of a user's newest password; null if no such user may log in.</summary>
     public (ScramMechanism Mechanism, ScramKeys Keys)? FindNewest(string user)
     {
         var keys = KeysOf(user);
-        var newest = Security.user(user, catalog().Security).NewestVariant;
+        var newest = StoredUser(user).NewestVariant;
         return keys.Length == 0 || IsRejected(user)
             ? null
             : keys.FirstOrDefault(one => newest.IsSome && one.Mechanism.Variant == newest.Value, keys[0]);
@@ -79,17 +82,22 @@ internal sealed class UserDirectory(Func<CatalogState> catalog)
         // Take the user with the next number, so that most names keep their form when others come and go.
         var number = Number(models.Secret, user);
         var like = models.Users.Where(one => one.Keys.Any(key => key.Mechanism == mechanism)).DefaultIfEmpty().MinBy(one => unchecked(one.Number - number)).Keys;
-        return ScramKeys.Decoy(mechanism, user, models.Secret, like is null ? Nobodys : like.First(key => key.Mechanism == mechanism).Keys);
+        var hasOneSalt = like is [var first, var second] && first.Keys.Salt.AsSpan().SequenceEqual(second.Keys.Salt);
+        return ScramKeys.Decoy(
+            hasOneSalt ? ScramMechanism.Sha256 : mechanism,
+            user,
+            models.Secret,
+            like is null ? Nobodys : like.First(key => key.Mechanism == mechanism).Keys);
     }
 
     private ScramKeys? FindStored(string user, ScramMechanism mechanism) =>
-        Security.user(user, catalog().Security).Credentials.TryGetValue(mechanism.Variant, out var stored)
+        StoredUser(user).Credentials.TryGetValue(mechanism.Variant, out var stored)
             ? ScramKeys.OfStored(stored)
             : null;
 
     /// <summary>A user stays rejected while any of the old credentials is left.</summary>
     private bool IsRejected(string user) => _rejected.TryGetValue(user, out var rejected)
-        && Security.user(user, catalog().Security).Credentials.Values.Any(rejected.Credentials.Values.Contains);
+        && StoredUser(user).Credentials.Values.Any(rejected.Credentials.Values.Contains);
 
     private byte[] SecretOf(SecurityState security) => security.DecoySecret.Length > 0 ? security.DecoySecret : _ownSecret;
 

@@ -41,7 +41,9 @@ internal sealed class FirstUser(Cluster cluster, UserDirectory users, Auditor au
             return;
         }
 
-        var keys = MapModule.OfSeq(ScramMechanism.All.Select(mechanism => Tuple.Create(mechanism.Variant, ScramKeys.Of(mechanism, password).Credential)));
+        var salt = ScramKeys.NewSalt();
+        var keys = MapModule.OfSeq(ScramMechanism.All.Select(
+            mechanism => Tuple.Create(mechanism.Variant, ScramKeys.Of(mechanism, password, salt).Credential)));
         var command = CatalogCommand.NewAlterSecurity(SecurityCommand.NewCreateFirstUser(user, keys), false);
         try
         {

@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using System.Text;
-using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Upsertion = Tansu.Codec.Messages.AlterUserScramCredentialsRequest.ScramCredentialUpsertion;
 using User = Tansu.Codec.Messages.DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult;
@@ -14,6 +13,10 @@ internal sealed partial class KafkaAdmin
     private static readonly sbyte[] ScramMechanisms = [1, 2];
 
     private const int Iterations = 4096;
+    private const int SaltBytes = 24;
+
+    /// <summary>Makes a random salt. A password for both mechanisms has the same salt in both.</summary>
+    public static byte[] NewSalt() => RandomNumberGenerator.GetBytes(SaltBytes);
 
     /// <summary>Describes users with their mechanisms.</summary>
     /// <param name="names">The users; empty for all.</param>
@@ -35,10 +38,11 @@ internal sealed partial class KafkaAdmin
     public async Task<Outcome<string>[]> CreateUserAsync(string name, string password, CancellationToken cancellationToken)
     {
         Outcome<string>[] outcomes = [];
+        var salt = NewSalt();
         foreach (var mechanism in ScramMechanisms)
         {
             // A request may change each user only once.
-            outcomes = await SetPasswordAsync(name, mechanism, password, isSeparate: false, cancellationToken);
+            outcomes = await SetPasswordAsync(name, mechanism, password, salt, cancellationToken);
             if (outcomes[0].Error is not null)
             {
                 break;
@@ -50,9 +54,8 @@ internal sealed partial class KafkaAdmin
 
     /// <summary>Sets a user's password for the variant of SCRAM that has this number.</summary>
     public Task<Outcome<string>[]> SetPasswordAsync(
-        string name, sbyte mechanism, string password, bool isSeparate, CancellationToken cancellationToken)
+        string name, sbyte mechanism, string password, byte[] salt, CancellationToken cancellationToken)
     {
-        var salt = ScramSalt.Create(isSeparate);
         var (hash, length) = mechanism == 1 ? (HashAlgorithmName.SHA256, 32) : (HashAlgorithmName.SHA512, 64);
         var upsertion = new Upsertion
         {

@@ -37,6 +37,10 @@ module ScramUser =
     [<Literal>]
     let MostIterations = 16384
 
+    /// The length of the salts that Tansu chooses.
+    [<Literal>]
+    let SaltBytes = 24
+
     /// A user without credentials, who does not exist.
     let nobody = { Credentials = Map.empty; NewestVariant = ValueNone }
 
@@ -51,3 +55,35 @@ module ScramUser =
         | ValueSome given when given.Iterations > MostIterations -> Error(UnacceptableCredential "Too many iterations")
         | ValueSome given ->
             Ok { Credentials = user.Credentials.Add(variant, given); NewestVariant = ValueSome variant }
+
+    /// Whether Tansu may have made a credential. Kafka's tools have salts of text, and librdkafka longer ones.
+    let private hasOwnForm (credential: ScramCredential) =
+        credential.Iterations = LeastIterations
+        && credential.Salt.Length = SaltBytes
+        && credential.Salt |> Array.exists (fun part -> part < ' 'B || part > '~'B)
+
+    /// Whether Tansu has set both credentials from one password, which it hashes with one salt.
+    let hasOnePassword (user: ScramUser) =
+        match List.ofSeq user.Credentials.Values with
+        | [ one; other ] -> hasOwnForm one && one.Salt = other.Salt
+        | _ -> false
+
+    /// The variant that Tansu has added with the password which another tool now replaces or deletes. Older users have
+    /// two salts, so only a replacement in another form than theirs shows that another tool is at work.
+    let leftover (variant: ScramVariant) (credential: ScramCredential voption) (user: ScramUser) =
+        let isOlderUser =
+            Seq.forall hasOwnForm user.Credentials.Values
+            && credential |> ValueOption.exists (hasOwnForm >> not)
+
+        // The second request of Tansu's own tool, or its retry, has the salt of the first.
+        let isReplaced (other: ScramCredential) =
+            credential |> ValueOption.forall (fun given -> given.Salt <> other.Salt)
+
+        match Map.toList (user.Credentials.Remove variant) with
+        | [ other, kept ] when
+            user.Credentials.Count = 2
+            && isReplaced kept
+            && (hasOnePassword user || isOlderUser)
+            ->
+            ValueSome other
+        | _ -> ValueNone

@@ -1,6 +1,5 @@
 using Tansu.Broker.Core;
 using Tansu.Broker.Login;
-using Tansu.Codec;
 using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Domain;
@@ -42,12 +41,13 @@ internal sealed class ImportedUsers(BrokerCore broker, Dictionary<string, UserPa
             changes.Note(changes.Settings.OfFormattedUser(name));
         }
 
+        var shared = passwords.AreSeparate ? null : ScramKeys.NewSalt();
         var remedy = $"tansu user create {ShellWords.Quote(name)}";
         return changes.Note(decision, $"the password of user {name}", (remedy, remedy))
             ? differing.Select(mechanism => SecurityCommand.NewAlterCredential(
                 name,
                 mechanism.Variant,
-                ScramKeys.Of(mechanism, passwords.Of(mechanism), ScramSalt.Create(passwords.AreSeparate)).Credential))
+                ScramKeys.Of(mechanism, passwords.Of(mechanism), shared ?? ScramKeys.NewSalt()).Credential))
             : [];
     }
 

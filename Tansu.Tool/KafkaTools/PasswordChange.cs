@@ -1,3 +1,4 @@
+using System.Text;
 using Tansu.Client;
 
 namespace Tansu.Tool.KafkaTools;
@@ -26,11 +27,15 @@ internal sealed class PasswordChange(string user, (string Name, string? Value)[]
             context.Warn("note: this sets both SCRAM mechanisms; for different passwords, list both in --add-config");
         }
 
+        var shared = KafkaAdmin.NewSalt();
         foreach (var (mechanism, password) in credentials)
         {
+            // Passwords that are listed separately get salts of text, as from Kafka's tool, and stay independent.
+            var salt = configs.Length == 1
+                ? shared
+                : Encoding.ASCII.GetBytes(Convert.ToBase64String(KafkaAdmin.NewSalt()));
             var number = (sbyte)(mechanism == SaslLogin.Scram256 ? 1 : 2);
-            var outcomes = await new KafkaAdmin(client)
-                .SetPasswordAsync(user, number, password, isSeparate: configs.Length > 1, context.Stop);
+            var outcomes = await new KafkaAdmin(client).SetPasswordAsync(user, number, password, salt, context.Stop);
             if (outcomes[0].Error is { } error)
             {
                 throw new KafkaClientException(error);

@@ -53,6 +53,28 @@ let tests =
             expectRefused CredentialNotFound one (delete "a" ScramVariant.Sha512)
             Expect.isEmpty (after one (delete "a" ScramVariant.Sha256)).Security.Users "no user"
 
+        testCase "another tool's change ends only a credential that Tansu has added with the same password"
+        <| fun () ->
+            let binary (number: byte) = { keys 4096 with Salt = Array.create 24 number }
+            let text = { keys 4096 with Salt = Array.create 24 'a'B }
+
+            for name, sha256, sha512, replacement, isEnded in
+                [
+                    "Kafka's tool rotates", binary 1uy, binary 1uy, ValueSome text, true
+                    "franz-go rotates", binary 1uy, binary 1uy, ValueSome(binary 3uy), true
+                    "Tansu's tool retries", binary 1uy, binary 1uy, ValueSome(binary 1uy), false
+                    "a tool deletes", binary 1uy, binary 1uy, ValueNone, true
+                    "Kafka's tool rotates for an older user", binary 1uy, binary 2uy, ValueSome text, true
+                    "franz-go rotates one of its own two", binary 1uy, binary 2uy, ValueSome(binary 3uy), false
+                    "franz-go deletes one of its own two", binary 1uy, binary 2uy, ValueNone, false
+                    "two tools have set one each", binary 1uy, text, ValueSome text, false
+                    "a script uses one salt for both", text, text, ValueSome text, false
+                ] do
+                let credentials = Map [ ScramVariant.Sha256, sha256; ScramVariant.Sha512, sha512 ]
+                let user = { ScramUser.nobody with Credentials = credentials }
+                let expected = if isEnded then ValueSome ScramVariant.Sha256 else ValueNone
+                Expect.equal (ScramUser.leftover ScramVariant.Sha512 replacement user) expected name
+
         testCase "the first user and the decoy secret are stored once"
         <| fun () ->
             let first user iterations =

@@ -309,8 +309,10 @@ let private halfChanged =
 
                 let createAsTansu () =
                     task {
+                        let salt = ScramKeys.NewSalt()
+
                         for mechanism in ScramMechanism.All do
-                            do! setWith (ScramSalt.Create false) "cora" mechanism "leaked"
+                            do! setWith salt "cora" mechanism "leaked"
 
                         Expect.hasLength (mechanismsOf "cora") 2 "a new user"
                     }
@@ -337,6 +339,11 @@ let private halfChanged =
                     do! createAsTansu ()
                     do! delete "cora" mechanism
                     Expect.isEmpty (mechanismsOf "cora") "after a deletion"
+
+                do! createAsTansu ()
+
+                for mechanism in ScramMechanism.All do
+                    do! delete "cora" mechanism
 
                 do! DecoySecret.CreateAsync(desk.Broker.Cluster, desk.Broker.Settings.AdminTimeout)
                 let secret = desk.Broker.Cluster.Catalog.Security.DecoySecret
