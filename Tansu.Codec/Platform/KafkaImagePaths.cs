@@ -22,12 +22,15 @@ public static class KafkaImagePaths
     public static IReadOnlyList<string> GeneratedProperties { get; } =
         ["/etc/kafka/kafka.properties", $"{BitnamiConfig}/server.properties"];
 
-    /// <summary>The values of <c>log.dirs</c> in Kafka's sample files.</summary>
-    public static IReadOnlyList<string> SampleDirectories { get; } = ["/tmp/kraft-combined-logs", "/tmp/kafka-logs"];
+    /// <summary>Patterns for the values of <c>log.dirs</c> in Kafka's sample files and in tutorials.</summary>
+    public const string SampleDirectories = "/tmp/kafka* /tmp/kraft*";
 
     /// <summary>The directories in which the images keep Kafka's records, the most usual first.</summary>
     public static IReadOnlyList<string> DataDirectories { get; } =
-        ["/var/lib/kafka/data", "/bitnami/kafka/data", "/kafka", "/kafka/data", "/data", .. SampleDirectories];
+    [
+        "/var/lib/kafka/data", "/bitnami/kafka/data", "/kafka", "/kafka/data", "/data",
+        "/tmp/kraft-combined-logs", "/tmp/kafka-logs",
+    ];
 
     /// <summary>Whether a path lies in another mount than the container's root.</summary>
     /// <param name="path">The full path.</param>

@@ -45,6 +45,11 @@ internal sealed class KafkaImport
         IsEnabled = true;
         IsImage = isImage;
         ImageDirectory = Deployment.Check(_settings, isImage);
+        if (!isImage && Variables.GetValueOrDefault(BrokerFlags.StorageEngine.Variable) is { } store)
+        {
+            Notes.Add($"The store is {store}, in log.dirs. To choose another directory, set STORAGE_ENGINE");
+        }
+
         ReadyLines = isImage ? ImageStart.ReadyLines(_settings) : [];
         Topics = TopicImport.Translate(_settings);
         _listeners = ListenerImport.Translate(_settings);

@@ -15,7 +15,7 @@ internal static class StorePlacement
 
         // A read-only container has a tmpfs at /tmp, which is not meant for records unless log.dirs says so.
         var hasOwn = KafkaImagePaths.IsOnVolume(KafkaImagePaths.OwnVolume);
-        var place = Array.Find(places, HasStore)
+        var place = Array.Find(places, static one => Directory.Exists(Path.Combine(one, Folder)))
             ?? Array.Find(places, one => KafkaImagePaths.IsOnVolume(one, skipsTmp: hasOwn && !named.Contains(one)))
             ?? KafkaImagePaths.OwnVolume;
         var earlier = Path.Combine(KafkaImagePaths.OwnVolume, Folder);
@@ -86,16 +86,18 @@ internal static class StorePlacement
             + $"or `runAsUser: {user}` in Kubernetes.";
     }
 
-    private static bool HasStore(string place) => Directory.Exists(Path.Combine(place, Folder));
+    private static bool HasStore(string place) => File.Exists(Path.Combine(place, Folder, "cluster"));
 
     /// <summary>Kafka's sample files name a folder in /tmp, and a container may have its volume elsewhere.</summary>
     private static bool IsMeantForRecords(string place, string workingDirectory)
     {
-        var isSample = KafkaImagePaths.SampleDirectories.Contains(place);
-        var worksInVolume = Path.GetDirectoryName(workingDirectory) is { } parent
-            && KafkaImagePaths.IsOnVolume(workingDirectory)
+        var isSample = KafkaNames.Matches(place, KafkaImagePaths.SampleDirectories);
+        var hasOtherVolume = IsVolume(workingDirectory) || IsVolume(Path.Combine(workingDirectory, Folder));
+        return KafkaImagePaths.IsOnVolume(place, skipsTmp: true) || !(isSample || hasOtherVolume);
+
+        static bool IsVolume(string path) => Path.GetDirectoryName(path) is { } parent
+            && KafkaImagePaths.IsOnVolume(path)
             && !KafkaImagePaths.IsOnVolume(parent);
-        return KafkaImagePaths.IsOnVolume(place, skipsTmp: true) || !(isSample || worksInVolume);
     }
 
     /// <summary>Whether a topic's directory, as Kafka names it, has a segment that is not empty.</summary>

@@ -128,22 +128,29 @@ internal sealed class ImportedState(BrokerCore broker, KafkaImport import, Catal
         }
     }
 
-    /// <summary>As in Kafka, a default goes with its setting, unless the cluster would then delete more.</summary>
+    /// <summary>
+    /// As in Kafka, a default goes with its setting, unless the cluster would then delete more. On a shared store this
+    /// broker's settings may be outdated, so only a default that deletes records goes.
+    /// </summary>
     private IEnumerable<ConfigChange> RemovalsOfDefaults()
     {
         foreach (var name in _changes.Settings.RemovedDefaults(import.TopicDefaults.Keys))
         {
             var value = TopicConfig.effective(name, broker.Cluster.Catalog.DefaultConfigs);
-            if (Provisioning.deletesMore(name, value, TopicConfig.tryFind(name)!.Value.Default))
+            var usual = TopicConfig.tryFind(name)!.Value.Default;
+            var reason = Provisioning.deletesMore(name, value, usual) ? "the default could delete records"
+                : broker.IsStoreShared && !Provisioning.deletesMore(name, usual, value) ? "other brokers may have it"
+                : null;
+            if (reason is null)
             {
-                broker.Log.Warning(
-                    "Keeping the cluster's {Stored:l} although it has left Kafka's settings, because the default "
-                    + "could delete records. To restore the default, run `{Command:l}`",
-                    $"{BrokerNameOf(name)}={value}", CommandToSet(name, null));
+                yield return ConfigChange.NewDeleteConfig(BrokerNameOf(name));
                 continue;
             }
 
-            yield return ConfigChange.NewDeleteConfig(BrokerNameOf(name));
+            broker.Log.Warning(
+                "Keeping the cluster's {Stored:l} although it has left Kafka's settings, because {Reason:l}. "
+                + "To restore the default, run `{Command:l}`",
+                $"{BrokerNameOf(name)}={value}", reason, CommandToSet(name, null));
         }
     }
 

@@ -445,6 +445,20 @@ let tests =
                 @"(?ms)^compression\.type +lz4 .*^max\.message\.bytes +1048588 .*^retention\.ms +-1 "
                 "the configs"
 
+        testCase "on a shared store, an outdated broker removes only a default that deletes records"
+        <| fun () ->
+            use scratch = new Scratch()
+            use mock = new Stores.S3Mock.S3Mock(Stores.S3Mock.ordinary)
+            let added = variables "KAFKA_" "MESSAGE_MAX_BYTES=5000000 LOG_RETENTION_HOURS=1"
+            use updated = startWith scratch (onBucket mock @ added @ confluent)
+            use outdated = startWith scratch (onBucket mock @ confluent)
+            tool outdated 0 "topic create a" |> ignore
+
+            Expect.isMatch
+                (tool outdated 0 "config get --topic a --all").Output
+                @"(?ms)^max\.message\.bytes +5000000 .*^retention\.ms +604800000 "
+                "the configs"
+
         testCase "a restart lengthens the stored retention, and never shortens it"
         <| fun () ->
             use scratch = new Scratch()

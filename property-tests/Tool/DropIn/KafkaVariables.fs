@@ -128,9 +128,11 @@ let tests =
             let both = $"LOG_DIRS={scratch.Path}/a,{scratch.Path}/b/"
             Expect.equal (storeOf both) $"file://{scratch.Path}/a/tansu-data" "a new store"
             Expect.equal (storeOf $"LOG_DIR={scratch.Path}/b") $"file://{scratch.Path}/b/tansu-data" "log.dir"
-            IO.Directory.CreateDirectory $"{scratch.Path}/b/tansu-data" |> ignore
-            Expect.equal (storeOf both) $"file://{scratch.Path}/b/tansu-data" "an existing store"
             IO.Directory.CreateDirectory $"{scratch.Path}/a/tansu-data" |> ignore
+            IO.Directory.CreateDirectory $"{scratch.Path}/b/tansu-data" |> ignore
+            save scratch "b/tansu-data/cluster" "" |> ignore
+            Expect.equal (storeOf both) $"file://{scratch.Path}/b/tansu-data" "an existing store"
+            save scratch "a/tansu-data/cluster" "" |> ignore
             expectRejected "both" both
             save scratch "meta.properties" "" |> ignore
             expectRejected "Kafka's own files" $"LOG_DIRS={scratch.Path}"

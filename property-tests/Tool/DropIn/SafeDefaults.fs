@@ -47,9 +47,20 @@ let private lifecycle =
             ] do
             expectFailure scratch (onBucket mock) "Remove the rule" line
 
-        use again = RealBroker.Start(scratch.Path, [], listening @ onBucket mock)
-        tool again 0 "topic create a" |> ignore
+        use again =
+            RealBroker.Start(scratch.Path, [ "--lake-url"; "s3://test/lake" ], listening @ onBucket mock)
+
+        tool again 0 "topic create a --config tansu.lake=iceberg --config tansu.lake.commit.ms=100"
+        |> ignore
+
         (tool again 1 "cluster --check").Output |> has [ "tidy" ]
+        let produce = $"cat produce a -b {again.Bootstrap}"
+        shell "sh" [ "-c"; String.concat " " (tansu @ [ produce ]) ] "one\n" |> ignore
+
+        Waiting.until "the new table reports the rule" (fun () ->
+            (tool again 0 "lake status a").Output.Contains "exclude the table's folder")
+
+        Expect.isFalse (mock.Keys |> Seq.exists _.EndsWith(".parquet")) "no data file is written"
 
 let private standby =
     testCase "an asynchronous standby of PostgreSQL stops a new cluster, and is a problem of an existing one"
@@ -97,7 +108,7 @@ let private earlierStore =
 
         for directory, command in
             [
-                "/tmp/kafka-logs", "topic create a"
+                "/tmp/kraft-broker-logs", "topic create a"
                 $"{scratch.Path}/volume", "topic describe a"
             ] do
             use broker =
