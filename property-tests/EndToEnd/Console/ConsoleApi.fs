@@ -308,6 +308,7 @@ let private limits = [
                 "GET", "config-plan?topic=none&name=retention.ms", "", 422
                 "POST", "users?user=anna", "{}", 400
                 "POST", "acls?principal=User:a&operation=1&resourceType=Topic&name=t", "", 400
+                "POST", "acls?principal=User:a&operation=Read&resourceType=Topic&name=hr.*&confirmed=true", "", 400
                 "POST", "acls?principal=User:a&operation=Read&resourceType=Topic&name=t", "", 409
                 "PATCH", "quotas", """{"producer_byte_rate":"1"}""", 400
                 "POST", "login", "", 403
