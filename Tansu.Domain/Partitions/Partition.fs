@@ -260,15 +260,6 @@ module Partition =
         else
             batches[batches.Length - 1].LastSequence
 
-    /// The highest offset that a producer's appended sequence can have; negative for an unknown producer. The offset is
-    /// lower if other producers or markers came in between.
-    let highestOffsetOf (producerId: int64) (sequence: int) (partition: Partition) =
-        match partition.Producers.TryGetValue producerId with
-        | true, { Batches = batches } when batches.Length > 0 ->
-            batches[0].BaseOffset
-            - int64 (Sequence.distance sequence batches[0].BaseSequence)
-        | _ -> -1L
-
     /// Whether all sequences of a batch were appended before the remembered batches, perhaps with other records.
     let private isEarlier (batch: BatchToAppend) (producer: Producer) =
         producer.EarlierSequences > 0

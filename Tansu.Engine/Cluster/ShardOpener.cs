@@ -48,6 +48,7 @@ internal sealed class ShardOpener(
         keptFrom: default);
 
     private readonly RecentCopies _copies = new();
+    private readonly RecentBatches _batches = new(Math.Min(24 << 20, options.StateBytes / 24));
     private readonly ArchiveCache<ArchiveIndexContent> _runIndexes = new(Math.Min(64 << 20, options.StateBytes / 8));
     private readonly ArchiveCache<ArchiveBlockContent.Row[]> _runBlocks =
         new(Math.Min(16 << 20, options.StateBytes / 16));
@@ -115,7 +116,7 @@ internal sealed class ShardOpener(
             MinSlicedChunkBytes = options.Tuning.MinSlicedChunkBytes,
         };
         Zone?.AddLog(index, log);
-        var observer = new ShardObserver(reader, Waiters);
+        var observer = new ShardObserver(reader, Waiters) { RecentBatches = store.Limits.IsShared ? _batches : null };
         var replica = await OpenReplicaAsync(log, index, observer, cancellationToken);
         var runs = new RunReader(reader.Index, _runIndexes, _runBlocks);
         var archive = new ShardArchive(replica, runs, Settings, Clock, options);

@@ -33,6 +33,9 @@ public sealed record ClusterShard(
     /// <summary>Stamps the batches of topics with LogAppendTime.</summary>
     public AppendClock AppendClock { get; } = new(Replica);
 
+    /// <inheritdoc cref="ShardObserver.RecentBatches"/>
+    public RecentBatches? RecentBatches => Observer?.RecentBatches;
+
     /// <summary>Reads the state of idle clients.</summary>
     public required ShardArchive Archive { get; init; }
 

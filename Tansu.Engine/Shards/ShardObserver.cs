@@ -17,6 +17,9 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
     private readonly List<KeptRecords> _kept = [];
     private long _lastEntry;
 
+    /// <summary>Remembers idempotent batches; null on a store for one broker, where no leader moves.</summary>
+    public RecentBatches? RecentBatches { get; init; }
+
     /// <summary>Coordinates the shard's groups; null until the shard is open.</summary>
     public GroupCoordinator? Groups { get; set; }
 
@@ -56,6 +59,7 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
         }
 
         reader.Note(entryNumber, events);
+        RecentBatches?.Add(events);
         Compactor?.OnCommitted(entryNumber, events);
     }
 

@@ -790,29 +790,37 @@ let private sendSequenced (desk: Desk) topic (producerId: int64) (sequence: int)
         let builder =
             Records.RecordBatchBuilder(ProducerId = producerId, ProducerEpoch = 0s, BaseSequence = sequence)
 
-        builder.Append(timeMs, Nullable(), ReadOnlyMemory value, ReadOnlySpan.Empty)
+        builder.Append(timeMs, Nullable(ReadOnlyMemory "key"B), ReadOnlyMemory value, ReadOnlySpan.Empty)
         let! answers = desk.Produce(topic, [ 0, builder.Build() ])
         return answers.Head.ErrorCode
     }
 
-/// Stores six batches of a producer, with those of another in between. Returns a function that sends the first
-/// sequence again, with a shifted timestamp and a value.
-let private afterSixBatches (time: ManualTime) (desk: Desk) topic (othersBefore: int, othersBetween: int) =
+/// Stores a batch with yesterday's time, `others` of another producer, and `later` of the first producer. Returns a
+/// function that sends the first sequence again to a broker, with a shifted timestamp and a value.
+let private afterLaterBatches (time: ManualTime) (desk: Desk) topic (others: int, later: int) =
     task {
-        let timeMs = time.GetUtcNow().ToUnixTimeMilliseconds()
+        let nowMs = time.GetUtcNow().ToUnixTimeMilliseconds()
+        let timeMs = nowMs - 86_400_000L
 
-        for other in 0 .. othersBefore - 1 do
-            do! sendSequenced desk topic 3L other timeMs "other"B :> Task
-
-        for sequence in 0..5 do
+        for sequence in 0..later do
             let! error = sendSequenced desk topic 1L sequence timeMs "first"B
             Expect.equal error ErrorCode.None "the original"
 
-            for other in 0 .. (if sequence = 0 then othersBetween - 1 else -1) do
-                do! sendSequenced desk topic 2L other timeMs "other"B :> Task
+            for other in 0 .. (if sequence = 0 then others - 1 else -1) do
+                do! sendSequenced desk topic 2L other nowMs "other"B :> Task
 
         time.Advance(TimeSpan.FromMilliseconds 5.0)
-        return fun (shiftMs: int64) value -> sendSequenced desk topic 1L 0 (timeMs + shiftMs) value
+        return fun (asked: Desk) (shiftMs: int64) value -> sendSequenced asked topic 1L 0 (timeMs + shiftMs) value
+    }
+
+let private stored, unknown =
+    ErrorCode.DuplicateSequenceNumber, ErrorCode.OutOfOrderSequenceNumber
+
+let private expectErrors (again: int64 -> byte[] -> Task<ErrorCode>) (retries: (int64 * byte[] * ErrorCode) list) =
+    task {
+        for shiftMs, value, expected in retries do
+            let! error = again shiftMs value
+            Expect.equal error expected $"{Text.Encoding.ASCII.GetString value}, {shiftMs} ms"
     }
 
 let private newLeaders =
@@ -854,37 +862,89 @@ let private newLeaders =
             ] do
             twoTest
                 $"a batch older than the last five succeeds only if its records are stored, with {fst setting}"
-                (fun _ time one _ ->
+                (fun _ time one other ->
                     task {
-                        for topic, others in [ "late", (300, 20); "busy", (20, 300) ] do
-                            let! _ = one.Create(topic, 1, [ setting ])
-                            let! again = afterSixBatches time one topic others
+                        for topic, counts in [ "near", (0, 5); "far", (300, 300) ] do
+                            let! _ = one.Create(topic, 1, [ setting ]) |> unblocked time
+                            let! again = afterLaterBatches time one topic counts
+                            do! drive time (other.Broker.Cluster.CatchUpCatalogAsync patience)
 
-                            for shiftMs, value, expected in
-                                [
-                                    0L, "first"B, ErrorCode.DuplicateSequenceNumber
-                                    0L, "fresh"B, ErrorCode.OutOfOrderSequenceNumber
-                                    1L, "first"B, ErrorCode.OutOfOrderSequenceNumber
-                                    -1L, "first"B, ErrorCode.OutOfOrderSequenceNumber
-                                ] do
-                                let! error = again shiftMs value
-
-                                Expect.equal
-                                    error
-                                    expected
-                                    $"{topic}: {Text.Encoding.ASCII.GetString value}, {shiftMs} ms"
+                            for desk in [ one; other ] do
+                                do!
+                                    expectErrors (fun shiftMs -> again desk shiftMs >> unblocked time) [
+                                        0L, "first"B, stored
+                                        0L, "fresh"B, unknown
+                                        1L, "first"B, unknown
+                                        -1L, "first"B, unknown
+                                    ]
                     })
 
-        twoTest "an old batch gets Kafka's error from a lone node, and if it lies too far back" (fun _ time one _ ->
+        for timestamps, expected in [ "CreateTime", stored; "LogAppendTime", unknown ] do
+            twoTest
+                $"an old batch whose original is deleted is judged by its size and {timestamps}"
+                (fun _ time one _ ->
+                    task {
+                        let! _ =
+                            one.Create("gone", 1, [ "retention.ms", "-1"; "message.timestamp.type", timestamps ])
+
+                        let! again = afterLaterBatches time one "gone" (0, 8)
+                        let all = DeleteRecordsRequest.DeleteRecordsPartition(Offset = -1L)
+
+                        let topic =
+                            DeleteRecordsRequest.DeleteRecordsTopic(Name = "gone", Partitions = [| all |])
+
+                        let! _ =
+                            one.Ask<_, DeleteRecordsResponse>(DeleteRecordsRequest(Topics = [| topic |]), 2)
+
+                        Expect.equal (one.Partition("gone", 0).LogStartOffset) 9L "the log start offset"
+
+                        do!
+                            expectErrors (again one) [
+                                0L, "first"B, expected
+                                0L, "longer"B, unknown
+                                1L, "first"B, unknown
+                            ]
+                    })
+
+        testCaseTask "an old batch gets Kafka's error from a lone node" (fun () ->
             task {
+                let time = ManualTime()
                 let! lone = join (MemorySpace()) time 9001
                 let! _ = lone.Create("t", 1, [])
-
-                for desk, others in [ lone, 0; one, 300 ] do
-                    let! again = afterSixBatches time desk "t" (others, others)
-                    let! error = again 0L "first"B
-                    Expect.equal error ErrorCode.OutOfOrderSequenceNumber $"between {others} other batches"
+                let! again = afterLaterBatches time lone "t" (0, 5)
+                do! expectErrors (again lone) [ 0L, "first"B, unknown ]
             })
+
+        testCase "a broker remembers as many recent batches as fit its limit, and forgets the oldest" (fun () ->
+            let recent = RecentBatches(4L * 1024L * 24L)
+            let key: Tansu.Domain.TopicPartition = { TopicId = TopicId Guid.Empty; Partition = 0 }
+
+            recent.Add [|
+                for sequence in 0..9999 ->
+                    ShardEvent.BatchAppended {
+                        Partition = key
+                        BaseOffset = 2L * int64 sequence
+                        LastOffsetDelta = 0
+                        DataObject = null
+                        Position = 0
+                        Length = 70
+                        MaxTimestampMs = 5L
+                        ProducerId = 1L
+                        ProducerEpoch = 0s
+                        BaseSequence = sequence
+                        Transaction = 0L
+                    }
+            |]
+
+            let offsets = [
+                for sequence in 0..10_000 do
+                    for found in Option.toList (Option.ofNullable (recent.Find(key, 1L, 0s, sequence, 0, 70))) do
+                        found.BaseOffset
+            ]
+
+            Expect.equal offsets [ 2L * (10_000L - 4096L) .. 2L .. 19_998L ] "the offsets"
+            Expect.isFalse (recent.Find({ key with Partition = 1 }, 1L, 0s, 9999, 0, 70)).HasValue "another partition"
+            Expect.isFalse (recent.Find(key, 1L, 1s, 9999, 0, 70)).HasValue "another epoch")
     ]
 
 let private joining =
