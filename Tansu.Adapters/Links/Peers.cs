@@ -84,7 +84,7 @@ public sealed class Peers : IDisposable
     /// <summary>Whether this broker is one of the <see cref="Distant"/> ones.</summary>
     public bool IsDistant => Distant.Contains(Self.Id);
 
-    /// <summary>Whether all near brokers share this one's address and are idle, so may be suspended soon.</summary>
+    /// <summary>Whether this broker is distant, and no near broker has clients.</summary>
     internal bool AreNearIdle { get; set; }
 
     /// <summary>Notes a client's command, and returns whether this broker was idle until now.</summary>

@@ -11,15 +11,17 @@ type Nearness =
     /// The broker leaves its maintenance too. Brokers must agree on that, so it needs a connection to every node.
     | DistantForAll = 2
 
-/// A broker's measurements of one peer. Both times are minimums, so load and pauses cannot raise them.
+/// A broker's measurements of one peer. All times are minimums, so load and pauses cannot raise them.
 [<Struct>]
 type PeerDistance = {
     /// The number of round trips to the peer that were measured.
     Samples: int
     /// The shortest of those round trips.
     ToPeer: TimeSpan
-    /// The peer's own round trip to the store; zero until it has reported one.
+    /// The peer's shortest round trip to the store; zero until it has reported one.
     ToStore: TimeSpan
+    /// The top of the spread of the peer's round trips to the store. See `Proximity.upperOf`.
+    UpperToStore: TimeSpan
     Nearness: Nearness
     /// Whether the peer has reported that it has no clients.
     IsIdle: bool
@@ -34,6 +36,17 @@ module Proximity =
     /// A starting broker may be slow to respond, so only this many slow round trips prove a distance.
     [<Literal>]
     let SamplesForDistance = 8
+
+    /// The number of write probes in a series.
+    [<Literal>]
+    let SeriesProbes = 12
+
+    /// The top of a series' spread; zero if too many probes failed. Two probes may wait for a connection, or meet the
+    /// store's tail. With equal latencies, one series lies wholly above that of another once in 30,000 comparisons.
+    let upperOf (succeeded: TimeSpan[]) =
+        Array.sort succeeded
+        |> Array.tryItem (SeriesProbes - 3)
+        |> Option.defaultValue TimeSpan.Zero
 
     /// Takes in a round trip to a peer.
     let sample (took: TimeSpan) peer = {
@@ -56,16 +69,26 @@ module Proximity =
         && shorter > TimeSpan.Zero
         && longer - shorter > peer.ToPeer / 2.0
 
-    /// Whether one of the healthy peers is in a region nearer to the store. The quickest broker of this region counts
-    /// for all, so that they decide alike. `own` is this broker's round trip to the store, or zero if unknown.
-    let isDistant (own: TimeSpan) (healthy: PeerDistance[]) =
+    /// The quickest broker of this region counts for all, so that they decide alike.
+    let private hasQuicker (isClear: TimeSpan -> PeerDistance -> bool) (own: TimeSpan) (healthy: PeerDistance[]) =
         let ofRegion =
             own :: [ for peer in Array.filter isInRegion healthy -> peer.ToStore ]
             |> List.filter (fun time -> time > TimeSpan.Zero)
 
         not ofRegion.IsEmpty
-        && healthy
-           |> Array.exists (fun peer -> exceeds peer (List.min ofRegion) peer.ToStore)
+        && (let shortest = List.min ofRegion
+
+            healthy
+            |> Array.exists (fun peer -> exceeds peer shortest peer.ToStore && isClear shortest peer))
+
+    /// Whether the shortest round trips suggest a distance, which may be the store's jitter. More probes then follow.
+    let mayBeDistant (own: TimeSpan) (healthy: PeerDistance[]) =
+        hasQuicker (fun _ _ -> true) own healthy
+
+    /// Whether one of the healthy peers is in a region nearer to the store, by more than the spread of its writes.
+    /// `own` is this broker's shortest round trip to the store, or zero if unknown.
+    let isDistant (own: TimeSpan) (healthy: PeerDistance[]) =
+        hasQuicker (fun shortest peer -> shortest > peer.UpperToStore) own healthy
 
     /// Whether a farther peer now reports a round trip like this broker's. Load makes no write quicker, so the store
     /// may have moved, and this broker's minimum may be outdated.

@@ -27,13 +27,11 @@ internal sealed class DistanceWatch(
     private const string ReportService = "distance";
     private const string ProbeService = "distance-probes";
 
-    /// <summary>The probes of one series. The first few may wait for connections, or meet the store's tail.</summary>
-    private const int SeriesProbes = 6, ProbesToReport = 3;
-
     /// <summary>Up to this many peers are remembered, so that a reconnect under load changes nothing.</summary>
     private const int MaxKnown = 1024;
 
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan ProbePause = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan EchoInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan EchoTimeout = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan MinSeriesInterval = TimeSpan.FromMinutes(1);
@@ -43,7 +41,8 @@ internal sealed class DistanceWatch(
     private readonly Lock _lock = new();
     private readonly Dictionary<Guid, PeerDistance> _known = [];
     private readonly HashSet<Guid> _followed = [];
-    private (TimeSpan ToStore, Nearness Nearness, bool IsIdle) _own;
+    private (TimeSpan ToStore, TimeSpan UpperToStore, Nearness Nearness, bool IsIdle) _own;
+    private (TimeSpan, TimeSpan, Nearness, bool) _reported;
     private IClientConnections? _clients;
     private long _clientCommandAt;
 
@@ -71,7 +70,7 @@ internal sealed class DistanceWatch(
         peers.Closed += closed => Report(peers.Find(closed.Card.Id));
         peers.Changed += (card, change) =>
         {
-            if (change == PeerChange.Linked && !card.IsOlder)
+            if (change == PeerChange.Linked)
             {
                 Report(peers.Find(card.Id));
                 _ = FollowAsync(card.Id);
@@ -156,10 +155,9 @@ internal sealed class DistanceWatch(
             else if (clock.GetElapsedTime(_series.At) >= MinSeriesInterval
                 && Proximity.hasChanged(_series.RecentWrite, recent))
             {
-                _ = ProbeAsync();
-                peers.Linked.ToList().ForEach(static peer => peer.Send(ProbeService, []));
+                ProbeEverywhere();
             }
-            else if (_own.Nearness == Nearness.Near)
+            else if (!Proximity.mayBeDistant(_own.ToStore, HealthyPeers()))
             {
                 _repeat = (clock.GetTimestamp(), FirstRepeat);
             }
@@ -167,16 +165,38 @@ internal sealed class DistanceWatch(
             {
                 var doubled = Math.Clamp(2 * _repeat.Pause.Ticks, FirstRepeat.Ticks, LongestRepeat.Ticks);
                 _repeat = (clock.GetTimestamp(), new(doubled));
-                _ = RepeatAsync();
+                if (_own.Nearness == Nearness.Near)
+                {
+                    // Jitter has caused the difference, or a slow store has widened the nearer broker's spread.
+                    ProbeEverywhere();
+                }
+                else
+                {
+                    _ = RepeatAsync();
+                }
             }
         }
+    }
+
+    private void ProbeEverywhere()
+    {
+        _ = ProbeAsync();
+        peers.Linked.ToList().ForEach(static peer => peer.Send(ProbeService, []));
     }
 
     /// <summary>Sends a distant broker's next probe, since a slow store may have delayed its whole series.</summary>
     private async Task RepeatAsync()
     {
         await Task.Yield();
-        Judge(await TimeProbeAsync());
+        if (await TimeProbeAsync() is { } time)
+        {
+            lock (_lock)
+            {
+                _own.ToStore = time < _own.ToStore ? time : _own.ToStore;
+            }
+
+            Judge();
+        }
     }
 
     private async Task<TimeSpan?> TimeProbeAsync()
@@ -185,7 +205,7 @@ internal sealed class DistanceWatch(
         return await probeAsync() ? clock.GetElapsedTime(begun) : null;
     }
 
-    /// <summary>Sends a series of probes at growing pauses, unless one is running.</summary>
+    /// <summary>Sends a series of probes, unless one is running.</summary>
     private async Task ProbeAsync()
     {
         lock (_lock)
@@ -201,21 +221,29 @@ internal sealed class DistanceWatch(
 
         await Task.Yield();
         List<TimeSpan> times = [];
-        for (var index = 0; index < SeriesProbes && !stopping.IsCancellationRequested; index++)
+        for (var index = 0; index < Proximity.SeriesProbes && !stopping.IsCancellationRequested; index++)
         {
-            await Task.Delay(FirstPause * ((1 << index) / 2), clock, stopping).Settled();
+            await Task.Delay(ProbePause, clock, stopping).Settled();
             if (await TimeProbeAsync() is { } time)
             {
                 times.Add(time);
             }
-
-            Judge(times.Count >= ProbesToReport ? times.Min() : null);
         }
 
+        var upper = Proximity.upperOf([.. times]);
         lock (_lock)
         {
             _isProbing = false;
+            if (upper > TimeSpan.Zero)
+            {
+                var replaces = _isOutdated || _own.ToStore == TimeSpan.Zero;
+                _own.ToStore = replaces ? times.Min() : times.Append(_own.ToStore).Min();
+                _own.UpperToStore = replaces || upper < _own.UpperToStore ? upper : _own.UpperToStore;
+                _isOutdated = false;
+            }
         }
+
+        Judge();
     }
 
     private void OnReport(Peer peer, ReadOnlyMemory<byte> body)
@@ -224,6 +252,9 @@ internal sealed class DistanceWatch(
         var toStore = new TimeSpan(reader.ReadInt64());
         var nearness = (Nearness)reader.ReadInt8();
         var isIdle = reader.ReadBoolean();
+
+        // Brokers of 0.10.0 report no spread. Their roles stay as they are during an upgrade.
+        var upper = reader.Remaining > 0 ? new TimeSpan(reader.ReadInt64()) : toStore;
         Change(peer.Card.Id, before =>
         {
             if (Proximity.hasCaughtUp(_own.ToStore, toStore, before))
@@ -232,7 +263,7 @@ internal sealed class DistanceWatch(
                 _ = ProbeAsync();
             }
 
-            return new(before.Samples, before.ToPeer, toStore, nearness, isIdle);
+            return new(before.Samples, before.ToPeer, toStore, upper, nearness, isIdle);
         });
     }
 
@@ -247,6 +278,7 @@ internal sealed class DistanceWatch(
                 report.WriteInt64(_own.ToStore.Ticks);
                 report.WriteInt8((sbyte)_own.Nearness);
                 report.WriteBoolean(_own.IsIdle);
+                report.WriteInt64(_own.UpperToStore.Ticks);
                 peer?.Send(ReportService, report);
             }
         }
@@ -270,19 +302,11 @@ internal sealed class DistanceWatch(
     }
 
     /// <summary>Decides this broker's nearness, reports a change, and publishes the nearness of all brokers.</summary>
-    /// <param name="probed">The shortest probe of the running series, if it has enough of them.</param>
-    private void Judge(TimeSpan? probed = null)
+    private void Judge()
     {
         bool hasChanged;
         lock (_lock)
         {
-            var before = _own;
-            if (probed is { } time && (time < _own.ToStore || _own.ToStore == TimeSpan.Zero || _isOutdated))
-            {
-                _own.ToStore = time;
-                _isOutdated = false;
-            }
-
             _own.Nearness = OwnNearness();
             var healthy = peers.Well.Select(peer => (peer.Card, _known.GetValueOrDefault(peer.Card.Id).Nearness))
                 .Concat(peers.IsUnwell ? [] : [(peers.Self, _own.Nearness)])
@@ -294,14 +318,16 @@ internal sealed class DistanceWatch(
             HashSet<Guid> distant = healthy[true].Any() ? [.. healthy[false].Select(static one => one.Card.Id)] : [];
             hasChanged = !distant.SetEquals(peers.Distant);
             peers.Distant = distant;
-            peers.AreNearIdle = peers.IsDistant && peers.Near.All(
-                peer => peer.Card.NodeId == nodes.Self.Id && _known.GetValueOrDefault(peer.Card.Id).IsIdle);
+            peers.AreNearIdle =
+                peers.IsDistant && peers.Near.All(peer => _known.GetValueOrDefault(peer.Card.Id).IsIdle);
             _own.IsIdle = distant.Count > 0
                 && Proximity.isIdle(_clients is not { HasAny: false }, clock.GetElapsedTime(_clientCommandAt));
-            foreach (var peer in _own == before ? [] : peers.Linked)
+            foreach (var peer in _own == _reported ? [] : peers.Linked)
             {
                 Report(peer);
             }
+
+            _reported = _own;
         }
 
         if (hasChanged)
@@ -310,11 +336,11 @@ internal sealed class DistanceWatch(
         }
     }
 
-    /// <summary>Brokers of 0.9.0 give roles to all nodes, and would hand logs and clients back.</summary>
+    private PeerDistance[] HealthyPeers() => [.. peers.Well.Select(peer => _known.GetValueOrDefault(peer.Card.Id))];
+
     private Nearness OwnNearness()
     {
-        PeerDistance[] healthy = [.. peers.Well.Select(peer => _known.GetValueOrDefault(peer.Card.Id))];
-        if (!Proximity.isDistant(_own.ToStore, healthy) || peers.Linked.Any(static peer => peer.Card.IsOlder))
+        if (!Proximity.isDistant(_own.ToStore, HealthyPeers()))
         {
             return Nearness.Near;
         }

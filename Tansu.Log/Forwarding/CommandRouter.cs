@@ -37,7 +37,8 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
     public bool HasCommands => Writing.HasCommands || Forwarder.HasFirst;
 
     /// <summary>
-    /// Whether the log was moved to a near broker whose clients have left. Its suspension would stall this broker's.
+    /// Whether the log was moved to a near broker whose clients have left. Records would cross between the regions
+    /// twice, and a suspension of that broker would stall this one's clients.
     /// </summary>
     private bool TakesBack => _hadDistantWriter && peers.AreNearIdle && !peers.Distant.Contains(fold.WriterId);
 
@@ -130,7 +131,7 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
         return true;
     }
 
-    /// <inheritdoc cref="WriterSide{TCommand, TReply}.TryClaim"/>
+    /// <summary>Whether to take the log from a distant writer. Only a broker with clients for that log does.</summary>
     public bool TryClaim()
     {
         if (!peers.Distant.Contains(fold.WriterId))
@@ -140,7 +141,7 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
         }
 
         _hadDistantWriter = true;
-        return Writer is { } writer && Writing.TryClaim(writer, writer == _clientsWentTo);
+        return Writer is { } writer && writer == _clientsWentTo && Writing.TryClaim();
     }
 
     /// <summary>Sends other brokers the replies of a round, and its entry, which is durable.</summary>

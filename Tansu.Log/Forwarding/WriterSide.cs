@@ -128,7 +128,8 @@ internal sealed class WriterSide<TCommand, TReply>(
     /// <summary>
     /// Returns the waiting commands of the broker that should write this log (<see
     /// cref="ReplicaOptions.WriterPlace"/>). That broker then appends them itself, and so becomes the writer if the
-    /// loop pauses. A distant writer returns those of any other near node. False if none were returned.
+    /// loop pauses. A distant writer returns those of any other near node that sends records, since maintenance must
+    /// not move the log. False if none were returned.
     /// </summary>
     public bool TryPassOn()
     {
@@ -140,16 +141,15 @@ internal sealed class WriterSide<TCommand, TReply>(
             return false;
         }
 
-        Guid[] wanted = peers.IsDistant
-            ? [.. peers.Near.Where(peer => peer.Card.NodeId != peers.Self.NodeId).Select(static peer => peer.Card.Id)]
-            : [WantedWriter()];
+        Guid[] wanted;
         List<ForwardedCommand<TCommand, TReply>> returned;
         lock (_lock)
         {
+            var waiting = _waiting.SelectMany(static commands => commands.Cast<ForwardedCommand<TCommand, TReply>>());
+            wanted = peers.IsDistant ? NearSendersOfRecords(waiting) : [WantedWriter()];
             returned =
             [
-                .. _waiting.SelectMany(static commands => commands.Cast<ForwardedCommand<TCommand, TReply>>())
-                    .Where(one => one.Session.Peer.Card is { IsOlder: false } card && wanted.Contains(card.Id)),
+                .. waiting.Where(one => one.Session.Peer.Card is { IsOlder: false } card && wanted.Contains(card.Id)),
             ];
         }
 
@@ -163,14 +163,12 @@ internal sealed class WriterSide<TCommand, TReply>(
     }
 
     /// <summary>
-    /// Whether to append a fence, which takes the log from a distant writer even if this broker has no commands. The
-    /// first try loses against a busy writer, since the news of its entries is a round trip old.
+    /// Whether to append a fence now, which takes the log from a distant writer. The first try loses against a busy
+    /// writer, since the news of its entries is a round trip old.
     /// </summary>
-    /// <remarks>Behind one address, a broker without clients is about to be suspended, and so claims no log.</remarks>
-    public bool TryClaim(Peer writer, bool hasClients)
+    public bool TryClaim()
     {
-        if (peers.IsDistant || peers.IsUnwell || _isClosed
-            || !(writer.Card.NodeId == peers.Self.NodeId ? hasClients : WantedWriter() == peers.Self.Id))
+        if (peers.IsDistant || peers.IsUnwell || _isClosed)
         {
             return false;
         }
@@ -274,6 +272,13 @@ internal sealed class WriterSide<TCommand, TReply>(
 
     private Guid WantedWriter() =>
         Sessions.writerAt(options.WriterPlace, [.. peers.Near.Select(static peer => peer.Card.Id), peers.Self.Id]);
+
+    private Guid[] NearSendersOfRecords(IEnumerable<ForwardedCommand<TCommand, TReply>> commands) =>
+    [
+        .. peers.Near.Where(peer => peer.Card.NodeId != peers.Self.NodeId)
+            .Select(static peer => peer.Card.Id)
+            .Intersect(commands.Where(static one => one.HasRecords).Select(static one => one.Session.Peer.Card.Id)),
+    ];
 
     private void Enqueue(List<PendingCommand<TCommand, TReply>> commands)
     {

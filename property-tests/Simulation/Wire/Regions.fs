@@ -20,11 +20,11 @@ let private writersAmong (fleet: Fleet) (numbers: int list) = [
         |> List.filter (fun one -> (Seq.item log (fleet.Engine one).Logs).IsWriter)
 ]
 
-/// Checks for half a minute that the `near` brokers have all roles, and that no log changes its writer.
-let private expectSettled (fleet: Fleet) (all: int list) (near: int list) =
+/// Checks for half a minute that the `near` brokers have all roles and the shard, and that no log changes its writer.
+let private expectStable (fleet: Fleet) (all: int list) (near: int list) =
     task {
         let writers = writersAmong fleet all
-        Expect.all writers (List.exists (fun one -> List.contains one near)) $"near writers among %A{writers}"
+        Expect.exists writers[1] (fun one -> List.contains one near) $"a near writer among %A{writers}"
 
         for _ in 1..150 do
             Expect.equal (writersAmong fleet all) writers "the writers"
@@ -40,6 +40,16 @@ let private expectSettled (fleet: Fleet) (all: int list) (near: int list) =
 
 let private produceAt (fleet: Fleet) (number: int) =
     expect ErrorCode.None ((fleet.Connect number).Send<_, ProduceResponse>(timeout, 7, batchOf -1L 0 0))
+
+/// Gives a near broker a client that stays connected, and then checks as `expectStable` does.
+let private expectSettled (fleet: Fleet) (all: int list) (near: int list) =
+    task {
+        for _ in 1..3 do
+            do! produceAt fleet near.Head
+
+        do! fleet.Sleep 1000
+        do! expectStable fleet all near
+    }
 
 /// Places broker 1, which is running, 150 ms from the store. Brokers 2 and 3 join beside it, and 4 at 80 ms.
 let private addBrokers (fleet: Fleet) =
@@ -63,7 +73,7 @@ let private afterEachEvent (fleet: Fleet) =
             task {
                 do! producer.RunFor 20
                 Expect.equal (Set producer.Leaders) (Set [ 2; 3 ]) "the producer's leaders"
-                do! Task.WhenAll(producer.RunFor 30, expectSettled fleet [ 1..4 ] [ 2; 3 ])
+                do! Task.WhenAll(producer.RunFor 30, expectStable fleet [ 1..4 ] [ 2; 3 ])
             }
 
         addBrokers fleet
@@ -92,7 +102,10 @@ let private afterEachEvent (fleet: Fleet) =
 let private withoutClients (fleet: Fleet) =
     task {
         do! joined fleet
+        // The first four repeated probes follow the verdict within 15 s.
+        do! fleet.Sleep 5000
         let probes = fleet.CountWrites "blobs/links/"
+        Expect.equal (writersAmong fleet [ 1..4 ]).[1] [ 1 ] "the shard's writer while no near broker has clients"
         do! expectSettled fleet [ 1..4 ] [ 2; 3 ]
         Expect.isLessThanOrEqual probes.Value 2 "probes of two idle distant brokers, whose pauses double"
         let inZone = fleet.Engine(2).Nodes.InZone "80-ms"
@@ -258,14 +271,15 @@ let private missingConnection (fleet: Fleet) =
             Expect.equal owners (idsOf fleet [ 1; 2; 3 ]) $"owners at {number}"
     }
 
-let private oneAddress (fleet: Fleet) =
+let private idleNearBrokers (isShared: bool) (fleet: Fleet) =
     task {
         do! joined fleet
 
         let keepers =
             [ 1..4 ] |> List.filter (fun one -> fleet.Engine(one).KnownNodes.Keeps 0)
 
-        Expect.equal keepers [ 2; 3 ] "the brokers that run maintenance"
+        Expect.all keepers (fun one -> one = 2 || one = 3) "near brokers run maintenance"
+        Expect.hasLength keepers (if isShared then 2 else 1) "the brokers that run maintenance"
 
         // Near brokers run maintenance meanwhile, whose commands must not move the log.
         for _ in 1..40 do
@@ -344,6 +358,21 @@ let private slowStart (fleet: Fleet) =
         do! expectSettled fleet [ 1; 2 ] [ 2 ]
     }
 
+/// The near broker's first series meets a store whose latency varies by more than the distance.
+let private jitteryStart (fleet: Fleet) =
+    task {
+        fleet.Place(1, 80)
+        fleet.Start 2
+
+        for step in 1..40 do
+            fleet.Slow(2, 130 * (step % 2))
+            do! fleet.Sleep 500
+
+        Expect.isFalse (fleet.Engine 1).Peers.IsDistant "roles have moved in doubt"
+        do! fleet.Sleep 40_000
+        do! expectSettled fleet [ 1; 2 ] [ 2 ]
+    }
+
 let private scenarios: (string * bool * (Fleet -> Task<unit>)) list = [
     "roles return after a distant start, a restart and a lost line", false, afterEachEvent
     "roles move without clients", false, withoutClients
@@ -353,12 +382,15 @@ let private scenarios: (string * bool * (Fleet -> Task<unit>)) list = [
     "a distant broker replaces an unhealthy one", false, nearBrokersAreUnhealthy
     "load does not look like distance", false, loadIsNoDistance
     "a start beside a slow store does not stay distant", false, slowStart
+    "roles move only when the difference exceeds the jitter", false, jitteryStart
     "roles follow a store that has moved", false, storeMoves
     "roles follow a moved store without a joining broker", false, storeMovesUnderLoad
     "equally distant brokers share the roles", false, equallyFar
     "nothing changes in one region", false, oneRegion
     "brokers agree on maintenance without a connection", false, missingConnection
-    "near brokers do the work behind one address", true, oneAddress
+    "near brokers do the work behind one address", true, idleNearBrokers true
+    "idle near brokers take no log, even by their maintenance", false, idleNearBrokers false
+    "a log returns when the near node's client has left", false, nearClientLeaves
     "a near machine without clients can be suspended", true, nearClientLeaves
     "an idle near broker keeps a log that was never abroad", true, nearWriterFromStart
 ]
