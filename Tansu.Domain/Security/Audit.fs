@@ -111,40 +111,62 @@ module Audit =
         trail.Add(record.Change.Area, kept.Add record)
 
     /// The records whose value is at least as common as that of the median record. They are half of all, or more.
-    let private commonest (valueOf: AuditRecord -> string) (records: AuditRecord[]) =
-        let counts = records |> Array.countBy valueOf |> dict
-        let countOf record = counts[valueOf record]
-        let median = (records |> Array.map countOf |> Array.sort)[records.Length / 2]
-        records |> Array.filter (fun record -> countOf record >= median)
+    let inline private commonest ([<InlineIfLambda>] valueOf: AuditRecord -> string) (records: AuditRecord[]) =
+        // Each command on a full area ranks it. A flood's values are mostly all equal or all distinct, and neither
+        // case needs sorting.
+        let middle = valueOf records[records.Length / 2]
+        let alike = records |> Array.filter (fun record -> valueOf record = middle)
 
-    /// The records that give way in a full area: the older ones of the commonest principals, actions, subjects and
-    /// addresses. Each step leaves at least half, so at least one record in 32 gives way.
-    let private expendable (records: AuditRecord seq) =
+        if 2 * alike.Length > records.Length then
+            alike
+        else
+            let counts = Dictionary<string, int> records.Length
+
+            for record in records do
+                if not (counts.TryAdd(valueOf record, 1)) then
+                    counts[valueOf record] <- counts[valueOf record] + 1
+
+            if counts.Count = records.Length then
+                records
+            else
+                let countOf record = counts[valueOf record]
+                let median = (records |> Array.map countOf |> Array.sort)[records.Length / 2]
+                records |> Array.filter (fun record -> countOf record >= median)
+
+    /// The records that give way in a full area, in its order: the older ones of the commonest principals, actions,
+    /// subjects and addresses. Each step leaves at least half, so at least one record in 32 gives way.
+    let private expendable (records: ImmutableList<AuditRecord>) =
+        // Indexing the list takes a quarter of the time of its enumerator.
         let flood =
-            Array.ofSeq records
+            Array.init records.Count (fun index -> records[index])
             |> commonest _.Actor.ActingPrincipal
             |> commonest _.Change.Action
             |> commonest _.Change.Subject
             |> commonest _.Actor.ActingAddress
-            |> Array.sortWith (fun left right -> compare left.ChangedAtMs right.ChangedAtMs)
 
-        let medianMs = flood[flood.Length / 2].ChangedAtMs
-        flood |> Array.filter (fun record -> record.ChangedAtMs <= medianMs)
+        let timesMs = flood |> Array.map _.ChangedAtMs
+        System.Array.Sort timesMs
+        let medianMs = timesMs[flood.Length / 2]
+        flood |> Seq.filter (fun record -> record.ChangedAtMs <= medianMs)
 
     /// The records to write for new ones, so that a flood pushes out only itself. Every version drops the first record
     /// of a full area. So a first record that has to stay is written again, which makes it the last.
     let keeping (trail: AuditTrail) (added: AuditRecord[]) =
         let written = ResizeArray<AuditRecord>()
         let mutable trail = trail
-        let givesWay = HashSet<AuditRecord> HashIdentity.Reference
+        let givingWay = Dictionary<AuditArea, IEnumerator<AuditRecord>>()
 
         for record in added do
-            match trail.TryFind record.Change.Area with
-            | Some kept when kept.Count >= MostOfArea ->
-                if Seq.exists givesWay.Contains kept |> not then
-                    givesWay.UnionWith(expendable kept)
+            let area = record.Change.Area
 
-                for staying in kept.GetRange(0, Seq.findIndex givesWay.Contains kept) do
+            match trail.TryFind area with
+            | Some kept when kept.Count >= MostOfArea ->
+                while not (givingWay.ContainsKey area && givingWay[area].MoveNext()) do
+                    givingWay[area] <- (expendable kept).GetEnumerator()
+
+                let next = givingWay[area].Current
+
+                for staying in kept.GetRange(0, kept.FindIndex(fun one -> obj.ReferenceEquals(one, next))) do
                     written.Add staying
                     trail <- add staying trail
             | _ -> ()

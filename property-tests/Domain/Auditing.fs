@@ -133,9 +133,76 @@ let private flooding (name: string, make: int -> string * string * string * stri
             (written |> Seq.skip (written.Count - Audit.MostOfArea) |> List.ofSeq)
             "a broker that keeps the last records written has the same trail"
 
+let private recordOf nowMs (principal, address, action, subject) = {
+    ChangedAtMs = nowMs
+    Actor = { ActingPrincipal = principal; ActingAddress = address }
+    Change = { Area = AuditArea.Data; Action = action; Subject = subject; Details = "" }
+}
+
+let private trailWith (records: AuditRecord list) =
+    List.fold (fun trail record -> Audit.add record trail) Map.empty records
+
+/// The ranking without its shortcuts.
+let private plainlyExpendable (records: AuditRecord list) =
+    let commonest (valueOf: AuditRecord -> string) (records: AuditRecord list) =
+        let counts = records |> List.countBy valueOf |> Map
+        let countOf record = counts[valueOf record]
+        let median = (records |> List.map countOf |> List.sort)[records.Length / 2]
+        records |> List.filter (fun record -> countOf record >= median)
+
+    let flood =
+        records
+        |> commonest _.Actor.ActingPrincipal
+        |> commonest _.Change.Action
+        |> commonest _.Change.Subject
+        |> commonest _.Actor.ActingAddress
+
+    let medianMs = (flood |> List.map _.ChangedAtMs |> List.sort)[flood.Length / 2]
+    flood |> List.filter (fun record -> record.ChangedAtMs <= medianMs)
+
 let tests =
     testList "audit" [
         yield! List.map flooding floods
+
+        Check.propertyTimes 30 "a full area drops the records that the plain ranking names"
+        <| fun (seed: int) ->
+            let random = System.Random seed
+
+            let source () =
+                let count, commonShare =
+                    Acls.pick random [ 1; 2; 40; 1 <<< 30 ], Acls.pick random [ 0; 50; 90 ]
+
+                fun () ->
+                    string (
+                        if random.Next 100 < commonShare then
+                            0
+                        else
+                            random.Next count
+                    )
+
+            let principal, address, action, subject = source (), source (), source (), source ()
+
+            let make times =
+                List.init times (fun _ ->
+                    recordOf (random.NextInt64()) (principal (), address (), action (), subject ()))
+
+            let full, added = make Audit.MostOfArea, make 20
+            let written = Audit.keeping (trailWith full) (Array.ofList added)
+            let kept = Audit.all (trailWith (full @ List.ofArray written))
+            Expect.equal (List.except kept (full @ added)) (List.take 20 (plainlyExpendable full)) "the dropped records"
+
+        testCase "a command in a flood allocates less than 100 bytes per record of its full area"
+        <| fun () ->
+            let record number =
+                recordOf (int64 number) ("User:olga", "10.0.0.7", "create ACL", $"topic-{number}")
+
+            let trail = trailWith (List.init Audit.MostOfArea record)
+
+            let add () =
+                Audit.keeping trail [| record 5000 |] |> ignore
+
+            add ()
+            Expect.isLessThan (Check.allocatedBy add) (100L * int64 Audit.MostOfArea) "bytes"
 
         testCase "a flood of topics, in large requests, hides no deletion of a topic"
         <| fun () ->
