@@ -95,17 +95,18 @@ internal sealed class AclAuthorizer(AclSettings settings, Func<CatalogState> cat
     public bool Allows(RequestContext context, Operation operation, ResourceType type, string? name)
     {
         var current = Current();
-        return current.IsOpen || VerdictsOf(current, context).Allows(operation, type, name ?? AclModule.ClusterName);
+        return current.IsOpen || current.Allows(
+            RequesterOf(context), context.Connection.Groups, operation, type, name ?? AclModule.ClusterName);
     }
 
     public bool AllowsSome(RequestContext context, Operation operation, ResourceType type)
     {
         var current = Current();
-        return current.IsOpen || VerdictsOf(current, context).AllowsSome(operation, type);
+        return current.IsOpen || current.AllowsSome(RequesterOf(context), context.Connection.Groups, operation, type);
     }
 
-    private static AclVerdicts.OfRequester VerdictsOf(AclVerdicts all, RequestContext context) =>
-        all.For(new Requester(context.Connection.Principal, context.Connection.Address), context.Connection.Groups);
+    private static Requester RequesterOf(RequestContext context) =>
+        new(context.Connection.Principal, context.Connection.Address);
 
     private AclVerdicts Current()
     {

@@ -7,21 +7,22 @@ using Tansu.Domain;
 namespace Tansu.Broker.Requests;
 
 /// <summary>
-/// The permissions of one state of the catalog, with their verdicts about earlier requests. So a produce request costs
-/// two lookups, however many permissions there are.
+/// The ACLs of one state of the catalog, with their verdicts about earlier requests. A produce request therefore costs
+/// one lookup per topic, however many ACLs there are. All clients share one index.
 /// </summary>
 internal sealed class AclVerdicts
 {
-    /// <summary>The memory of a verdict without the characters of its name.</summary>
-    private const int VerdictBytes = 80;
-
-    /// <summary>The memory of a requester without its verdicts and the characters of its name.</summary>
-    private const int RequesterBytes = 1024;
+    /// <summary>The memory of a verdict with its address, without the characters of its principal and name.</summary>
+    private const int VerdictBytes = 256;
 
     /// <summary>The longest name with a remembered verdict. Topics have no longer ones.</summary>
     private const int MaxNameLength = 249;
 
-    private readonly ConcurrentDictionary<RequesterKey, OfRequester> _requesters = new();
+    /// <summary>
+    /// The allowed operations, with bit n for operation n. Denials are not remembered, since clients without ACLs may
+    /// ask for any name.
+    /// </summary>
+    private readonly ConcurrentDictionary<VerdictKey, int> _allowed = new();
     private readonly FSharpMap<ResourcePattern, FSharpSet<AclEntry>> _acls;
     private readonly bool _isClosed;
     private readonly bool _allowsWithoutAcl;
@@ -87,91 +88,42 @@ internal sealed class AclVerdicts
     }
 
     /// <summary>Whether the verdicts hold for this state of the catalog.</summary>
-    public bool AreBy(SecurityState security) => ReferenceEquals(_acls, security.Acls) && _isClosed == Security.isClosed(security);
+    public bool AreBy(SecurityState security) =>
+        ReferenceEquals(_acls, security.Acls) && _isClosed == Security.isClosed(security);
 
-    /// <summary>The verdicts about one requester.</summary>
-    public OfRequester For(Requester requester, UserGroups groups)
+    /// <summary>Whether the user may do this to a resource.</summary>
+    public bool Allows(Requester requester, UserGroups groups, Operation operation, ResourceType type, string name)
     {
-        var key = new RequesterKey(requester.Principal, requester.Address, groups.Digest);
-        if (!_requesters.TryGetValue(key, out var found))
+        var key = new VerdictKey(requester.Principal, requester.Address, groups.Digest, type, name);
+        var bit = 1 << (int)operation;
+        if (_allowed.TryGetValue(key, out var known) && (known & bit) != 0)
         {
-            Interlocked.Add(ref _bytes, RequesterBytes + (sizeof(char) * requester.Principal.Length));
-            found = _requesters.GetOrAdd(key, new OfRequester(this, requester, groups));
-        }
-
-        return found;
-    }
-
-    /// <summary>The verdicts about one user at one address.</summary>
-    internal sealed class OfRequester
-    {
-        private readonly AclVerdicts _all;
-        private readonly Requester _requester;
-        private readonly AclIndex _index;
-
-        /// <summary>
-        /// By kind of resource: the operations that are allowed on a name, with bit n for operation n. Denials are not
-        /// remembered, since clients without permissions may ask for any name.
-        /// </summary>
-        private readonly ConcurrentDictionary<string, int>?[] _allowed = new ConcurrentDictionary<string, int>?[(int)ResourceType.User + 1];
-
-        public OfRequester(AclVerdicts all, Requester requester, UserGroups groups)
-        {
-            _all = all;
-            _requester = requester;
-            _index = all._index.For(requester, groups.Principals);
-            if (groups.Principals.Length > 0)
-            {
-                // The index has copies of the groups' ACLs. The bound keeps one requester from filling the memory.
-                Interlocked.Add(ref all._bytes, Math.Min(2L * VerdictBytes * _index.Count, all._maxBytes / 8));
-            }
-        }
-
-        /// <summary>Whether the user may do this to a resource.</summary>
-        public bool Allows(Operation operation, ResourceType type, string name)
-        {
-            var bit = 1 << (int)operation;
-            var known = 0;
-            if (_allowed[(int)type] is { } names && names.TryGetValue(name, out known) && (known & bit) != 0)
-            {
-                return true;
-            }
-
-            if (!_index.Allows(_requester, operation, type, name))
-            {
-                return false;
-            }
-
-            Remember(type, name, known | bit, isNew: known == 0);
             return true;
         }
 
-        /// <summary>Whether the user may do this to at least one resource.</summary>
-        public bool AllowsSome(Operation operation, ResourceType type) => _index.AllowsSome(_requester, operation, type);
-
-        private void Remember(ResourceType type, string name, int operations, bool isNew)
+        if (!_index.Allows(requester, groups.Principals, operation, type, name))
         {
-            if (name.Length > MaxNameLength)
-            {
-                return;
-            }
+            return false;
+        }
 
-            var names = _allowed[(int)type];
-            if (names is null)
+        if (name.Length <= MaxNameLength)
+        {
+            // Two threads may overwrite each other's operation, which is then checked once more.
+            _allowed[key] = known | bit;
+            if (known == 0)
             {
-                var created = new ConcurrentDictionary<string, int>(concurrencyLevel: 1, capacity: 7, StringComparer.Ordinal);
-                names = Interlocked.CompareExchange(ref _allowed[(int)type], created, null) ?? created;
-            }
-
-            // Two threads may overwrite each other's operation, which is then judged once more.
-            names[name] = operations;
-            if (isNew)
-            {
-                Interlocked.Add(ref _all._bytes, VerdictBytes + (sizeof(char) * name.Length));
+                Interlocked.Add(ref _bytes, VerdictBytes + (sizeof(char) * (requester.Principal.Length + name.Length)));
             }
         }
+
+        return true;
     }
 
-    /// <summary>Two tokens of one user may have different groups.</summary>
-    private readonly record struct RequesterKey(string Principal, IPAddress Address, Guid Groups);
+    /// <summary>Whether the user may do this to at least one resource.</summary>
+    public bool AllowsSome(Requester requester, UserGroups groups, Operation operation, ResourceType type) =>
+        _index.AllowsSome(requester, groups.Principals, operation, type);
+
+    /// <summary>A user at an address, and a resource. Two tokens of one user may have different groups.</summary>
+    private readonly record struct VerdictKey(
+        string Principal, IPAddress Address, Guid Groups, ResourceType Type, string Name);
 }

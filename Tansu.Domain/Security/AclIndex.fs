@@ -23,7 +23,11 @@ type AclPolicy = {
 
 /// The permissions about resources of one type.
 [<Sealed>]
-type private AclsOfType(acls: Acl[]) =
+type private AclsOfType(unsorted: Acl[]) =
+    let acls =
+        unsorted
+        |> Array.sortWith (fun left right -> String.CompareOrdinal(left.Entry.Principal, right.Entry.Principal))
+
     let byName pattern =
         acls
         |> Array.filter (fun acl -> acl.Resource.Pattern = pattern)
@@ -38,9 +42,10 @@ type private AclsOfType(acls: Acl[]) =
     let lengths =
         prefixes.Keys |> Seq.map _.Length |> Seq.distinct |> Seq.sort |> Array.ofSeq
 
+    /// All permissions, sorted by principal.
     member _.All = acls
 
-    /// Calls `take` with the permissions about a resource, in groups.
+    /// Calls `take` with the permissions about a resource, in groups that are sorted by principal.
     member _.ForResource(name: string, take: Acl[] -> unit) =
         match literals.TryGetValue name with
         | true, found -> take found
@@ -65,12 +70,33 @@ type AclIndex(policy: AclPolicy, acls: Acl[]) =
         |> Array.map (fun (resourceType, acls) -> resourceType, AclsOfType acls)
         |> dict
 
-    let applies (requester: Requester) (entry: AclEntry) =
-        (entry.Principal = requester.Principal || entry.Principal = Acl.Everybody)
-        && Acl.coversHost requester.Address entry.Host
+    /// Calls `take` with the ACLs that apply to a request. The binary search skips the ACLs of other principals.
+    let forRequest (requester: Requester) (groups: string[]) operation (sorted: Acl[]) (take: Acl -> unit) =
+        let forPrincipal (principal: string) =
+            let mutable low = 0
+            let mutable high = sorted.Length
 
-    let isAbout (requester: Requester) operation (entry: AclEntry) =
-        Acl.isAbout operation entry && applies requester entry
+            while low < high do
+                let middle = (low + high) / 2
+
+                if String.CompareOrdinal(sorted[middle].Entry.Principal, principal) < 0 then
+                    low <- middle + 1
+                else
+                    high <- middle
+
+            while low < sorted.Length && sorted[low].Entry.Principal = principal do
+                let acl = sorted[low]
+                low <- low + 1
+
+                if
+                    Acl.isAbout operation acl.Entry
+                    && Acl.coversHost requester.Address acl.Entry.Host
+                then
+                    take acl
+
+        forPrincipal requester.Principal
+        forPrincipal Acl.Everybody
+        Array.iter forPrincipal groups
 
     /// Whether an allowed pattern names a resource that no denied pattern covers.
     let isFree (denied: Acl[]) (allowed: Acl) =
@@ -82,9 +108,15 @@ type AclIndex(policy: AclPolicy, acls: Acl[]) =
             | _ -> Acl.covers allowed.Resource.Name denial.Resource)
         |> not
 
-    /// Whether a requester may do this to a resource. A denial wins over every permission.
-    member _.Allows(requester: Requester, operation: Operation, resourceType: ResourceType, name: string) =
-        if policy.SuperUsers.Contains requester.Principal then
+    /// Whether a requester may do this to a resource, by its own ACLs and those of its groups, such as `Group:ops`.
+    /// A denial wins over every permission.
+    member _.Allows
+        (requester: Requester, groups: string[], operation: Operation, resourceType: ResourceType, name: string)
+        =
+        if
+            policy.SuperUsers.Contains requester.Principal
+            || Array.exists policy.SuperUsers.Contains groups
+        then
             true
         else
             match byType.TryGetValue resourceType with
@@ -99,56 +131,30 @@ type AclIndex(policy: AclPolicy, acls: Acl[]) =
                     fun found ->
                         isKnown <- true
 
-                        for acl in found do
-                            if isAbout requester operation acl.Entry then
-                                match acl.Entry.Permission with
-                                | PermissionType.Allow -> isAllowed <- true
-                                | _ -> isDenied <- true
+                        forRequest requester groups operation found (fun acl ->
+                            match acl.Entry.Permission with
+                            | PermissionType.Allow -> isAllowed <- true
+                            | _ -> isDenied <- true)
                 )
 
                 not isDenied && (isAllowed || (not isKnown && policy.AllowsWithoutAcl))
 
+    /// Whether a requester without groups may do this to a resource.
+    member index.Allows(requester: Requester, operation: Operation, resourceType: ResourceType, name: string) =
+        index.Allows(requester, [||], operation, resourceType, name)
+
     /// Whether a requester may do this to at least one resource of a type, which need not exist.
-    member index.AllowsSome(requester: Requester, operation: Operation, resourceType: ResourceType) =
+    member index.AllowsSome(requester: Requester, groups: string[], operation: Operation, resourceType: ResourceType) =
         // Any name serves to find out about super users and about clusters without permissions.
-        index.Allows(requester, operation, resourceType, "hardcode")
+        index.Allows(requester, groups, operation, resourceType, "hardcode")
         || match byType.TryGetValue resourceType with
            | false, _ -> false
            | true, ofType ->
+               let applying = ResizeArray()
+               forRequest requester groups operation ofType.All applying.Add
+
                let allowed, denied =
-                   ofType.All
-                   |> Array.filter (fun acl -> isAbout requester operation acl.Entry)
+                   applying.ToArray()
                    |> Array.partition (fun acl -> acl.Entry.Permission = PermissionType.Allow)
 
                allowed |> Array.exists (isFree denied)
-
-    /// An index that judges this requester alike. It is faster, since it leaves out the permissions of other users.
-    member index.For(requester: Requester) =
-        if policy.AllowsWithoutAcl then
-            // Permissions of other users close a resource too.
-            index
-        else
-            AclIndex(policy, acls |> Array.filter (fun acl -> applies requester acl.Entry))
-
-    /// An index for this requester alone, who also has the ACLs of these groups, such as `Group:ops`.
-    member index.For(requester: Requester, groups: string[]) : AclIndex =
-        let names = HashSet(groups, StringComparer.Ordinal)
-
-        let asOwn (acl: Acl) =
-            if names.Contains acl.Entry.Principal then
-                { acl with Entry = { acl.Entry with Principal = requester.Principal } }
-            else
-                acl
-
-        if groups.Length = 0 then
-            index.For requester
-        elif Array.exists policy.SuperUsers.Contains groups then
-            AclIndex({ policy with SuperUsers = Set.singleton requester.Principal }, [||])
-        else
-            let matters (acl: Acl) =
-                policy.AllowsWithoutAcl || applies requester acl.Entry
-
-            AclIndex(policy, acls |> Array.map asOwn |> Array.filter matters)
-
-    /// The number of ACLs in the index.
-    member _.Count = acls.Length

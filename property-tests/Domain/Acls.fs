@@ -272,17 +272,28 @@ let private laws =
 
                 let expected = Model.allows policy acls principal address operation resourceType
                 let requester = from principal address
-                let narrow = index.For requester
+
+                // The model sees the ACLs of a group as the user's own.
+                let inGroup =
+                    let ofGroup (acl: Acl) =
+                        if acl.Entry.Principal = principal && random.Next 2 = 0 then
+                            { acl with Entry = { acl.Entry with Principal = "Group:ops" } }
+                        else
+                            acl
+
+                    AclIndex(policy, List.map ofGroup acls |> Array.ofList)
+
+                let views = [ index, [||]; index, [| "Group:ops" |]; inGroup, [| "Group:a"; "Group:ops" |] ]
                 let asked = $"{operation} of {resourceType} by {principal} at {address}"
 
                 for name in names do
-                    for index in [ index; narrow ] do
-                        if index.Allows(requester, operation, resourceType, name) <> expected name then
+                    for index, groups in views do
+                        if index.Allows(requester, groups, operation, resourceType, name) <> expected name then
                             failtest $"{asked}, {name}: expected {expected name} by {acls}"
 
-                for index in [ index; narrow ] do
+                for index, groups in views do
                     Expect.equal
-                        (index.AllowsSome(requester, operation, resourceType))
+                        (index.AllowsSome(requester, groups, operation, resourceType))
                         (List.exists expected names)
                         $"{asked}, some name"
 

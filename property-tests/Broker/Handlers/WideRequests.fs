@@ -181,14 +181,11 @@ let private verdicts =
 
             let all = AclVerdicts.By(settings, Security.initial, null)
 
-            let root =
-                all.For(
-                    { Principal = "User:root"; Address = Net.IPAddress.Loopback },
-                    Tansu.Broker.Network.UserGroups.None
-                )
+            let root = { Principal = "User:root"; Address = Net.IPAddress.Loopback }
+            let groups = Tansu.Broker.Network.UserGroups.None
 
-            for number in 1..1000 do
-                root.Allows(Operation.Read, ResourceType.Topic, (string number).PadLeft nameLength)
+            for number in 1..500 do
+                all.Allows(root, groups, Operation.Read, ResourceType.Topic, (string number).PadLeft nameLength)
                 |> ignore
 
             all.IsFull
