@@ -532,9 +532,19 @@ public sealed class Cluster : IAsyncDisposable
     {
         _signals?.Dispose();
         LocalShard?.Groups.Stop();
-        if (Completion.Exception?.InnerException is StoreRolledBackException)
+        var housekeeping = _runner.StopAsync(Stage.Housekeeping);
+        if (grace == TimeSpan.Zero)
         {
-            // A command that waits for an intact log may depend on a lost commit, such as the marker of a decision.
+            // Jobs may be waiting for a lost store, in commands that end only with their timeout or their log.
+            _ = _runner.StopAsync(Stage.Coordination);
+            _ = _runner.StopAsync(Stage.Lease);
+            _ = _catalog.Replica.StopAsync(grace);
+            _ = Schemas.StopAsync(grace);
+        }
+
+        // After a rollback, a command for an intact log may depend on a lost commit, such as the marker of a decision.
+        if (grace == TimeSpan.Zero || Completion.Exception?.InnerException is StoreRolledBackException)
+        {
             foreach (var shard in Shards)
             {
                 _ = shard.Replica.StopAsync(TimeSpan.Zero);
@@ -542,7 +552,6 @@ public sealed class Cluster : IAsyncDisposable
         }
 
         // A pass may be waiting for added shards to open.
-        var housekeeping = _runner.StopAsync(Stage.Housekeeping);
         await _shards.StopAsync();
         await housekeeping;
         await (_tables?.WaitAsync() ?? Task.CompletedTask);
