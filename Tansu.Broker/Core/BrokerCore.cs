@@ -69,7 +69,7 @@ internal sealed class BrokerCore(
     public ByteBudget FetchBudget => FetchMemory.Shared.Budget;
 
     /// <summary>The memory budget for the objects of requests and responses, over all connections.</summary>
-    public MessageBudget Messages { get; } = new(settings.MessageMemoryBytes);
+    public MessageBudget Messages { get; } = new(settings.MessageMemoryBytes, settings.RecompressionMemoryBytes);
 
     /// <summary>The memory of the requests on all HTTP ports.</summary>
     public HttpMemory HttpMemory { get; } = new(cluster.Work);

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Quotas;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Engine.Compaction;
@@ -24,6 +25,12 @@ internal sealed record MemoryPlan
 
     /// <summary>The memory of an idle connection: its loops, its socket and their buffers. 32 KiB.</summary>
     private const long ConnectionBytes = 32 * 1024;
+
+    /// <summary>The part of <see cref="ConnectionBytes"/> that stays in the heap. 10 KiB.</summary>
+    private const long ConnectionHeapBytes = 10 * 1024;
+
+    /// <summary>The memory of a client's use of one quota, with a long client id.</summary>
+    private const long QuotaUseBytes = 1280;
 
     /// <summary>
     /// The memory that OpenSSL adds to a connection with TLS, outside of the heap. 40 KiB.
@@ -94,6 +101,15 @@ internal sealed record MemoryPlan
     /// <summary>Records on their way to consumers.</summary>
     public required long FetchBytes { get; init; }
 
+    /// <summary>Batches that are being recompressed, or decompressed for schema validation.</summary>
+    public required long RecompressionBytes { get; init; }
+
+    /// <summary>The heap that is left free for <see cref="MaxConnections"/>.</summary>
+    public required long ConnectionsBytes { get; init; }
+
+    /// <summary>The heap that is left free for batches that exceed a budget, and so run alone in it.</summary>
+    public required long OversizedBytes { get; init; }
+
     /// <summary>The objects of one request or response, and of all wide requests together.</summary>
     public required long MessageBytes { get; init; }
 
@@ -102,6 +118,9 @@ internal sealed record MemoryPlan
 
     /// <summary>Remembered verdicts about permissions.</summary>
     public required long VerdictBytes { get; init; }
+
+    /// <summary>The number of client ids and addresses whose use of a quota is measured across connections.</summary>
+    public required int QuotaUses { get; init; }
 
     /// <summary>The number of partitions in all fetch sessions together.</summary>
     public required long FetchSessionPartitions { get; init; }
@@ -122,6 +141,8 @@ internal sealed record MemoryPlan
         var kind = StoreKinds.Of(options.Get(BrokerFlags.StorageEngine));
 
         var connectionBytes = ConnectionBytes + (options.HasCertificate ? TlsConnectionBytes : 0);
+        var usualConnections = (int)Math.Min(UsualConnections, heapBytes / 4 / connectionBytes);
+        var maxConnections = options.Get(BrokerFlags.MaxConnections) ?? usualConnections;
 
         // The broker that follows has each state twice: as its store has it, and as the standby has it.
         var copies = options.Has(BrokerFlags.StandbyStore) ? 2 : 1;
@@ -147,18 +168,25 @@ internal sealed record MemoryPlan
             + smallRequestBytes
             + beginningBytes;
 
-        // Records in transit get what the others leave. Clients then wait, but nothing is rejected.
-        var cacheDivisor = isObjectStore ? 8 : 20;
-        var transitShare = (1.0 / cacheDivisor) + (1.0 / 8 / copies) + (1.0 / 4) + (1.0 / 8);
+        // A flag above the usual limit does not slow a broker that may never have those connections.
+        var connectionsBytes = Math.Min(maxConnections, usualConnections) * ConnectionHeapBytes;
+        var oversizedBytes = Math.Min(16 * MiB, heapBytes / 8);
         var leftBytes = heapBytes + CertainReserveBytes(heapBytes) - fixedBytes;
 
         // A full store in memory still takes snapshots, which together have about half the size of the state.
-        leftBytes -= storeBytes > 0 ? Math.Clamp(leftBytes - (heapBytes / 8), 0, stateBytes / 2) : 0;
-        var transitBytes = Math.Min(heapBytes - storeBytes, (long)(leftBytes / transitShare));
+        var snapshotBytes = storeBytes > 0 ? Math.Clamp(leftBytes - (heapBytes / 8), 0, stateBytes / 2) : 0;
+        leftBytes -= Math.Max(snapshotBytes, connectionsBytes + oversizedBytes);
+
+        // Records in transit get what the others leave. Clients then wait, but nothing is rejected. The shares are the
+        // cache, read-ahead, large requests, fetches with the reserve of live consumers, and recompression.
+        var cacheDivisor = isObjectStore ? 8 : 20;
+        var transitShare = (1.0 / cacheDivisor) + (1.0 / 8 / copies) + (1.0 / 4) + (1.25 / 8) + (1.0 / 16);
+        var transitBytes = Math.Clamp((long)(leftBytes / transitShare), heapBytes / 5, heapBytes - storeBytes);
         var cacheBytes = Math.Min(64 * MiB * scale, transitBytes / cacheDivisor);
         var readAheadBytes = Math.Min(256 * MiB, transitBytes / 8 / copies);
         var largeRequestBytes = Math.Min(512 * MiB, transitBytes / 4);
         var fetchBytes = Math.Min(256 * MiB, transitBytes / 8);
+        var recompressionBytes = Math.Min(1024 * MiB, transitBytes / 16);
 
         // Merging gets the rest, unless the operator has set its memory. Half of the heap stays for unusual requests.
         var restBytes = Math.Max(
@@ -166,7 +194,9 @@ internal sealed record MemoryPlan
         var mergeScale = scale;
         if (isObjectStore && !options.Has(BrokerFlags.CompactionMemory) && !options.Has(BrokerFlags.CacheBytes))
         {
-            var fitting = Math.Min(heapBytes / HeapBytesPerMergeScale, 1 + (restBytes / (2 * UsualCompactionBytes)));
+            // Unlike unmerged records, the buffers of jobs do not give way to other uses.
+            var freeBytes = restBytes - connectionsBytes - oversizedBytes - recompressionBytes - (fetchBytes / 4);
+            var fitting = Math.Min(heapBytes / HeapBytesPerMergeScale, 1 + (freeBytes / (2 * UsualCompactionBytes)));
             mergeScale = (int)Math.Clamp(fitting, scale, MaxScale);
         }
 
@@ -192,16 +222,19 @@ internal sealed record MemoryPlan
             MaxRequestBytes = options.Get(BrokerFlags.MaxRequestBytes)
                 ?? (int)Math.Min(UsualRequestBytes, heapBytes / 4),
             FetchBytes = fetchBytes,
+            RecompressionBytes = recompressionBytes,
+            ConnectionsBytes = connectionsBytes,
+            OversizedBytes = oversizedBytes,
             MessageBytes = Math.Min(1024 * MiB, heapBytes / 4),
             WorkBytes = Math.Min(1024 * MiB, heapBytes / 4),
             VerdictBytes = Math.Min(16 * MiB, heapBytes / 32),
+            QuotaUses = (int)Math.Min(QuotaSettings.UsualUses, heapBytes / 32 / QuotaUseBytes),
             FetchSessionPartitions = Math.Min(1_000_000, heapBytes / 64 / SessionPartitionBytes),
             EntryBytes = (int)Math.Min(8 * MiB, heapBytes / 64),
 
             // Consumers must find the last two commits in the cache.
             PutBytes = (int)Math.Min(8 * MiB, cacheBytes / 2),
-            MaxConnections = options.Get(BrokerFlags.MaxConnections)
-                ?? (int)Math.Min(UsualConnections, heapBytes / 4 / connectionBytes),
+            MaxConnections = maxConnections,
         };
     }
 

@@ -117,8 +117,7 @@ internal sealed class ProducePlan(
     /// <returns>The memory of the new batches, to be disposed when they are stored.</returns>
     public async ValueTask<HeldMemory> RecompressAsync(CancellationToken cancellationToken)
     {
-        var budget = recordAccess.Messages.Recompression;
-        var memory = await Recompression.RunAsync(_recompressions!, budget, cancellationToken);
+        var memory = await Recompression.RunAsync(_recompressions!, recordAccess.Messages, cancellationToken);
         foreach (var part in _parts)
         {
             foreach (var batch in part.Batches.Where(static batch => batch.Recompression is { Result: null }))

@@ -1,4 +1,3 @@
-using Tansu.Adapters.Memory;
 using Tansu.Broker.Requests;
 using Tansu.Codec.Records;
 
@@ -20,18 +19,18 @@ internal sealed record Recompression(
     private long WorkingBytes => RecordBatchRecompressor.MostWorkingBytes(Setting, RecordsBytes, MaxBytes);
 
     /// <summary>
-    /// Recompresses the batches of one request. A batch for which the whole budget has no room stays as it came:
+    /// Recompresses the batches of one request. A batch that exceeds the request's memory limit stays as it came:
     /// consumers read every codec, so that harms less than a refusal.
     /// </summary>
     /// <returns>The memory of the results, to be disposed when they are stored.</returns>
     /// <exception cref="OperationCanceledException">The client left while the request waited for memory.</exception>
     public static async ValueTask<HeldMemory> RunAsync(
-        List<Recompression> all, ByteBudget budget, CancellationToken cancellationToken)
+        List<Recompression> all, MessageBudget messages, CancellationToken cancellationToken)
     {
         // Take all memory at once, so that no request waits for the budget while it holds a part of it.
         var wantedBytes = all.Sum(static one => one.ResultBytes) + all.Max(static one => one.WorkingBytes);
-        var heldBytes = Math.Min(budget.LimitBytes, wantedBytes);
-        var memory = await HeldMemory.TakeAsync(budget, heldBytes, cancellationToken);
+        var heldBytes = Math.Min(messages.LimitBytes, wantedBytes);
+        var memory = await HeldMemory.TakeAsync(messages.Recompression, heldBytes, cancellationToken);
         try
         {
             long usedBytes = 0;

@@ -91,12 +91,12 @@ internal sealed record SchemaCheck(
         var messages = access.Messages;
         var budget = messages.Recompression;
         var bytes = Validation.Header.Codec == CompressionCodec.None ? 0 : BufferCopies * Validation.RecordsBytes;
-        if (bytes > budget.LimitBytes)
+        if (bytes > messages.LimitBytes)
         {
             Answer.ErrorCode = ErrorCode.MessageTooLarge;
             Answer.ErrorMessage =
-                $"With schema validation a batch may decompress to at most {budget.LimitBytes / BufferCopies} bytes: "
-                + "send smaller batches, or raise --memory-limit.";
+                $"With schema validation a batch may decompress to at most {messages.LimitBytes / BufferCopies} "
+                + "bytes: send smaller batches, or raise --memory-limit.";
             return;
         }
 

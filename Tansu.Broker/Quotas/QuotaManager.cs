@@ -13,12 +13,6 @@ namespace Tansu.Broker.Quotas;
 /// <param name="timeProvider">The clock.</param>
 internal sealed class QuotaManager(Func<CatalogState> catalog, QuotaSettings settings, TimeProvider timeProvider)
 {
-    /// <summary>
-    /// The most uses that are shared between connections. A client can invent any number of client ids; each further
-    /// one is measured on its connection alone.
-    /// </summary>
-    private const int MaxShared = 100_000;
-
     /// <summary>The part of a client id that counts, in characters. Longer ones would take much memory.</summary>
     private const int MaxClientIdLength = 255;
 
@@ -105,7 +99,12 @@ internal sealed class QuotaManager(Func<CatalogState> catalog, QuotaSettings set
         {
             Tidy();
             use = new QuotaUse(key.Kind, settings, Throttled, timeProvider) { Limit = limit };
-            use = _uses.Count < MaxShared ? _uses.GetOrAdd(key, use) : use;
+
+            // A flood of client ids or addresses must not multiply the quota of a user.
+            var isOfUser = key.ClientId is null && key.Kind != QuotaKind.ConnectionCreationRate;
+            use = _uses.Count < (isOfUser ? QuotaSettings.UsualUses : settings.MaxUses)
+                ? _uses.GetOrAdd(key, use)
+                : use;
         }
 
         use.Limit = limit;

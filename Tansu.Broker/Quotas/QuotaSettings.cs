@@ -11,6 +11,15 @@ namespace Tansu.Broker.Quotas;
 /// </param>
 internal sealed record QuotaSettings(int Samples = 11, int SampleSeconds = 1)
 {
+    /// <summary>The most uses that are shared between connections, on a large broker.</summary>
+    public const int UsualUses = 100_000;
+
+    /// <summary>
+    /// Above this number of shared uses, a further client id or address is measured on its connection alone. Clients
+    /// can invent any number of ids.
+    /// </summary>
+    public int MaxUses { get; init; } = UsualUses;
+
     /// <summary>The length of a sample, in milliseconds.</summary>
     public long SampleMs => SampleSeconds * 1000L;
 

@@ -9,7 +9,8 @@ namespace Tansu.Broker.Requests;
 /// be a hundred times as large as the request's bytes. See docs/internals/memory.md.
 /// </summary>
 /// <param name="limitBytes">The most memory for one request or response. The budgets are shares of it.</param>
-internal sealed class MessageBudget(long limitBytes)
+/// <param name="recompressionBytes">The limit of <see cref="Recompression"/>.</param>
+internal sealed class MessageBudget(long limitBytes, long recompressionBytes)
 {
     /// <summary>Requests and responses up to this cost need no budget, so they never wait. 16 KiB.</summary>
     public const int FreeBytes = 16 * 1024;
@@ -39,8 +40,11 @@ internal sealed class MessageBudget(long limitBytes)
     /// <summary>The most memory for one request or response.</summary>
     public long LimitBytes => limitBytes;
 
-    /// <summary>The budget of batches that get their topic's codec, or are decompressed for validation.</summary>
-    public ByteBudget Recompression { get; } = new(limitBytes);
+    /// <summary>
+    /// The budget of batches that get their topic's codec, or are decompressed for validation. A request that exceeds
+    /// it runs alone, with up to <see cref="LimitBytes"/>.
+    /// </summary>
+    public ByteBudget Recompression { get; } = new(Math.Min(limitBytes, recompressionBytes));
 
     /// <summary>Lets one wide request at a time be read to find its cost.</summary>
     public Lock Measuring { get; } = new();

@@ -48,6 +48,9 @@ internal sealed record BrokerSettings
     /// <summary>The most memory for the objects of one request or response, in bytes.</summary>
     public long MessageMemoryBytes { get; init; } = 1024L * 1024 * 1024;
 
+    /// <inheritdoc cref="MemoryPlan.RecompressionBytes"/>
+    public long RecompressionMemoryBytes { get; init; } = 1024L * 1024 * 1024;
+
     /// <summary>The most incremental fetch sessions (<c>max.incremental.fetch.session.cache.slots</c>).</summary>
     public int MaxFetchSessions { get; init; } = 1000;
 
@@ -158,6 +161,8 @@ internal sealed record BrokerSettings
             MaxRequestBytes = memory.MaxRequestBytes,
             FetchMemoryBytes = memory.FetchBytes,
             MessageMemoryBytes = memory.MessageBytes,
+            RecompressionMemoryBytes = memory.RecompressionBytes,
+            Quotas = new QuotaSettings { MaxUses = memory.QuotaUses },
             MaxFetchSessionPartitions = memory.FetchSessionPartitions,
 
             // A lagging consumer holds its memory while the store is read. If it held all of it, the other consumers

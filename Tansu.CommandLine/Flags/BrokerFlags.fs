@@ -502,7 +502,7 @@ let CacheBytes =
         memory
         "--cache-bytes"
         (Kind.optional (Kind.bytes 0L 1099511627776L))
-        (Unset "64MiB; less below a memory limit of 1408MiB (640MiB for s3 and azure), more on large machines")
+        (Unset "64MiB; less below a memory limit of 2GiB (1GiB for s3 and azure), more on large machines")
         "The size of the record cache, which serves fetches without reading the store. Unless you set it, a busy \
          broker on s3 or azure also keeps unmerged records in its spare memory."
 

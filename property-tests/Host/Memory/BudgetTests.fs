@@ -64,6 +64,16 @@ let private fits (store: string) (standby: string option) (hasTables: bool) =
                 let size = $"{containerBytes / mebi} MiB and {cores} cores"
                 Expect.isLessThanOrEqual (List.sum budgets) limitBytes $"the budgets of {size}"
 
+                // Tables beside a second large share leave records in transit only their minimum.
+                let besideBytes =
+                    plan.ConnectionsBytes
+                    + plan.OversizedBytes
+                    + plan.RecompressionBytes
+                    + plan.FetchBytes / 4L
+
+                if not (hasTables && (standby.IsSome || store = "memory://")) then
+                    Expect.isLessThanOrEqual (List.sum budgets + besideBytes) limitBytes $"a mixed load at {size}"
+
                 // Unmerged records take the place of an empty state. Jobs beyond the usual ones take that of the heap.
                 let jobBytes =
                     int64 (plan.MergeJobs - plan.CleaningJobs) / 3L * 2L * plan.CompactionBytes
@@ -95,7 +105,7 @@ let tests =
             for arguments, heapMiB, expected in
                 [
                     [ s3 ], 128L, (0L, 3)
-                    [ s3 ], 896L, (367L, 3)
+                    [ s3 ], 896L, (448L, 3)
                     [ s3 ], 3968L, (1984L, 15)
                     [ s3; "--compaction-memory=32MiB" ], 3968L, (1984L, 3)
                     [ s3; "--cache-bytes=64MiB" ], 3968L, (0L, 3)
@@ -121,6 +131,25 @@ let tests =
                     - (storeBytes + plan.LargeRequestBytes + plan.FetchBytes + plan.CacheBytes)
 
                 Expect.isGreaterThan freeBytes (plan.StateBytes / 2L + 32L * mebi) $"{containerBytes / mebi} MiB"
+
+        testCase "outside the heap fit the usual containers, with compaction, decompression and TLS"
+        <| fun () ->
+            for containerBytes in List.map ((*) mebi) [ 192L; 256L; 512L; 1024L; 2048L; 4096L ] do
+                let availableBytes = containerBytes / 4L * 3L
+                let heapBytes = min (MemoryLimit.HeapBytes(containerBytes, -1L)) availableBytes
+
+                let plan =
+                    MemoryPlan.For(optionsOf [ "--storage-engine=s3://bucket/store" ], heapBytes)
+
+                let tlsBytes = min 20_000L (heapBytes / 4L / (72L * 1024L)) * 40L * 1024L
+
+                let allBytes =
+                    MemoryLimit.HardLimitBytes(containerBytes, heapBytes, availableBytes, false)
+                    + plan.CompactionBytes
+                    + int64 Tansu.Codec.Records.Compression.MaxWindowBytes
+                    + tlsBytes
+
+                Expect.isLessThanOrEqual allBytes containerBytes $"{containerBytes / mebi} MiB"
 
         testCase "that reject do not shrink for tables or a store in memory"
         <| fun () ->
