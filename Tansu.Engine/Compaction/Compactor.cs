@@ -324,6 +324,14 @@ public sealed class Compactor
     internal Task<CompactionCounts> MakeRoomAsync(DiskRoom disk, CancellationToken cancellationToken) =>
         InScopeAsync(scope => _roomMaker.MakeAsync(scope, disk, isErasing: false), cancellationToken);
 
+    /// <summary>Whether records have expired that no recovery window keeps. Walks all partitions.</summary>
+    internal bool CanFreeByRetention()
+    {
+        using var scope = BeginPass(giveWay: null, onCounted: null, CancellationToken.None);
+        return _options.History() == TimeSpan.Zero
+            && ExpiryPlan.expired(scope.Cleanups(), scope.NowMs, scope.State).Length > 0;
+    }
+
     /// <summary>Writes the entry after which a standby may delete its own strays. May be called at any time.</summary>
     /// <param name="namedMs">The time in a stray's name. Null stands for all strays, without grace or history.</param>
     /// <param name="cancellationToken">Abandons the work.</param>

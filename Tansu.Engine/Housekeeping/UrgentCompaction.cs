@@ -111,7 +111,8 @@ internal sealed class UrgentCompaction(
 
     /// <summary>
     /// Whether to try again: at once for waiting producers, and after a change of the catalog, which every deletion
-    /// makes. A disk may stay short of room for months, so other changes wait as they do for a pass.
+    /// makes. A full store also tries again when its log has changed or records have expired. A disk may stay short of
+    /// space for months, and each attempt writes, so other changes wait as they do for a maintenance run.
     /// </summary>
     private bool IsDue(DiskRoom disk)
     {
@@ -120,10 +121,15 @@ internal sealed class UrgentCompaction(
             return true;
         }
 
-        var pause = catalog.EntryNumber != catalogEntry ? TimeSpan.Zero
-            : ShardEntries == shardEntries ? turn.Interval
-            : disk.Level >= RoomLevel.Full || disk.HasRefusedObject ? took * 3
-            : turn.LeastPause;
-        return options.TimeProvider.GetElapsedTime(endedAt) >= pause;
+        var rested = options.TimeProvider.GetElapsedTime(endedAt);
+        var hasChanged = ShardEntries != shardEntries;
+        if (catalog.EntryNumber != catalogEntry || rested >= turn.Interval)
+        {
+            return true;
+        }
+
+        return disk.Level >= RoomLevel.Full || disk.HasRefusedObject
+            ? rested >= took * 3 && (hasChanged || shards.All.Any(static one => one.Compactor.CanFreeByRetention()))
+            : rested >= turn.LeastPause && hasChanged;
     }
 }

@@ -1,3 +1,5 @@
+using Tansu.Adapters.Threads;
+
 namespace Tansu.Adapters.Stores;
 
 /// <summary>
@@ -97,7 +99,7 @@ public sealed class DiskRoom
         var begun = _clock.GetTimestamp();
         while (MustWait && _clock.GetElapsedTime(begun) < atMost && !stopping.IsCancellationRequested)
         {
-            await Task.Delay(MostAge / 5, _clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(MostAge / 5, _clock, stopping).Settled();
         }
     }
 

@@ -122,3 +122,77 @@ let tests =
             })
         |> Tier.ci
     ]
+
+let private stopsAtOnce (awaySeconds: float) =
+    nodeTest
+        $"delays no stop without grace, as in a failover, {awaySeconds} s after the store was lost"
+        (fun rig node ->
+            task {
+                let! _ = node.Do(fun desk -> desk.Create("a", 1, []))
+                node.Cut true
+                do! rig.Sleep(seconds awaySeconds)
+
+                let stop () =
+                    node.Do(fun desk -> task { do! desk.Broker.CloseAsync TimeSpan.Zero })
+
+                let! took = rig.Timed stop
+                Expect.isLessThan took.TotalSeconds 1.0 "until the cluster is closed"
+            })
+
+let private freesExpired =
+    rigTest "frees a full store as soon as its records expire, and writes nothing until then" (fun rig ->
+        task {
+            let ofStore =
+                StoreOptions(MemoryCapacityBytes = (32L <<< 20), TimeProvider = rig.Time)
+
+            let store = new MemoryStore(MemorySpace(), ofStore)
+
+            let options =
+                ClusterOptions(
+                    AdvertisedHost = "localhost",
+                    AdvertisedPort = 9092,
+                    Disk = store.Room,
+                    CompactionInterval = TimeSpan.FromHours 1.0,
+                    CompactionMemoryBytes = store.Room.WorkingBytes,
+                    TimeProvider = rig.Time
+                )
+
+            use! desk = Desk.Open(time = rig.Time, store = store, options = options)
+
+            let! _ =
+                desk.Create("a", 1, [ "retention.ms", "40000"; "message.timestamp.type", "LogAppendTime" ])
+
+            let builder = Tansu.Codec.Records.RecordBatchBuilder()
+            builder.Append(0L, Nullable(), Nullable(ReadOnlyMemory(Array.zeroCreate<byte> 500_000)))
+            let batch = builder.Build()
+
+            let isAccepted () =
+                task {
+                    let! answers = desk.Produce("a", [ 0, batch ])
+                    return answers.Head.ErrorCode = Tansu.Codec.ErrorCode.None
+                }
+
+            let entries () =
+                desk.Broker.Cluster.Shards[0].Replica.Current.EntryNumber
+
+            for _ in 1..80 do
+                let! _ = isAccepted ()
+                ()
+
+            do! rig.Sleep(seconds 25.0)
+            let before = entries ()
+            do! rig.Sleep(seconds 10.0)
+            let! isAcceptedEarly = isAccepted ()
+            Expect.isFalse isAcceptedEarly "the store is full"
+            Expect.equal (entries ()) before "entries while nothing has expired"
+            do! rig.Sleep(seconds 10.0)
+            let! isAcceptedLater = isAccepted ()
+            Expect.isTrue isAcceptedLater "the records have expired"
+        })
+
+let ofMaintenance =
+    testList "maintenance" [
+        // The first maintenance run begins after a minute.
+        yield! List.map stopsAtOnce [ 5.0; 61.0; 75.0; 100.0 ]
+        freesExpired
+    ]

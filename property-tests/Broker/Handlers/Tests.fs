@@ -28,6 +28,7 @@ let tests =
         LargeMetadata.tests
         LargeWork.tests
         LimitCases.tests
+        CacheSizes.tests
         Quotas.tests
         Upgrades.tests
         AddedShards.tests
@@ -84,6 +85,7 @@ let tests =
         WideTrips.tests
         OffsetLookups.tests
         Outages.tests
+        Outages.ofMaintenance
         FullState.tests
         IdleClients.tests
         Thresholds.tests
