@@ -441,11 +441,18 @@ internal sealed class PostgresConnections : IAsyncDisposable
         return size;
     }
 
+    /// <summary>Sets the server's keepalives, unless the connection's server process serves other clients.</summary>
+    public Task SetKeepalivesAsync(
+        PostgresServer server, NpgsqlConnection connection, int processId, CancellationToken token) =>
+        server.Found.SharesSessions
+        || PostgresFound.AreSessionsShared(_settings, server.Found.Host, connection, processId)
+            ? Task.CompletedTask
+            : _settings.Keepalives.ApplyAsync(connection, token);
+
     private async Task<int> OnOpenedAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
     {
-        var processId = await PostgresKeepalives
-            .ApplyAsync(connection, server.Found.SharesSessions, where => CheckAsync(server, connection, where, token))
-            .ConfigureAwait(false);
+        var processId = await CheckAsync(server, connection, token).ConfigureAwait(false);
+        await SetKeepalivesAsync(server, connection, processId, token).ConfigureAwait(false);
         if (Quota.IsScarce || server.Pool.Size < _settings.Driver.MaxPoolSize)
         {
             await Quota.CountAsync(server, connection, token).ConfigureAwait(false);
@@ -459,11 +466,10 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// A standby or a pooler may have replaced the server since then, or the tables may have been migrated.
     /// </remarks>
     /// <returns>The id of the server process.</returns>
-    private async Task<int> CheckAsync(
-        PostgresServer server, NpgsqlConnection connection, string where, CancellationToken token)
+    private async Task<int> CheckAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
     {
         using var command = connection.Command(
-            $"SELECT version, pg_is_in_recovery(), pg_backend_pid() FROM tansu_schema {where}");
+            "SELECT version, pg_is_in_recovery(), pg_backend_pid() FROM tansu_schema");
         var row = await command.ExecuteReaderAsync(token).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {

@@ -1,45 +1,57 @@
 using System.Data;
+using System.Text.RegularExpressions;
 using Npgsql;
 
 namespace Tansu.Adapters.Stores;
 
 /// <summary>Asks the server to end a session 35 s after its connection has died silently.</summary>
 /// <remarks>
-/// By default, such sessions count against the connection limit for two hours. Startup parameters would not do:
-/// poolers reject them, and they would override the settings of the role, the database and the server.
+/// Such sessions count against the connection limit: for two hours by default, and for minutes with the presets of
+/// managed services. Startup parameters would not do, because poolers reject them.
 /// </remarks>
-internal static class PostgresKeepalives
+/// <param name="options">The server options in the URL or in PGOPTIONS, whose settings take precedence.</param>
+internal sealed partial class PostgresKeepalives(string? options)
 {
-    /// <summary>
-    /// Keepalives pause while a response is unacknowledged, so that case needs its own limit. The limit also shortens
-    /// the keepalives, and so must not be combined with the operator's.
-    /// </summary>
-    private const string WithUserTimeout =
-        "NOT EXISTS (SELECT FROM pg_settings WHERE name LIKE 'tcp%' AND source NOT IN ('default', 'session'))";
+    private const string UserTimeout = "tcp_user_timeout";
 
-    /// <summary>Runs a new connection's first query, which makes the settings without another round trip.</summary>
-    /// <param name="connection">The connection.</param>
-    /// <param name="isShared">Whether the session serves other clients too, which may be slow to read.</param>
-    /// <param name="query">Runs a query that ends with the given WHERE clause.</param>
-    public static async Task<T> ApplyAsync<T>(NpgsqlConnection connection, bool isShared, Func<string, Task<T>> query)
+    /// <summary>Keepalives pause while a response is unacknowledged, so that case needs the user timeout.</summary>
+    private static readonly (string Name, int Value)[] Wanted =
+    [
+        ("tcp_keepalives_idle", 20), ("tcp_keepalives_interval", 5), ("tcp_keepalives_count", 3), (UserTimeout, 35_000),
+    ];
+
+    private readonly string _statement = StatementFor(options ?? "");
+
+    /// <summary>Makes the settings. The session must not be shared: a strict pooler would end the connection.</summary>
+    public async Task ApplyAsync(NpgsqlConnection connection, CancellationToken token)
     {
-        var wantsUserTimeout = isShared ? "false" : WithUserTimeout;
         try
         {
-            return await query(
-                $"""
-                WHERE 0 <= (
-                    SELECT count(set_config(name, wanted, false))
-                    FROM pg_settings JOIN (VALUES
-                        ('tcp_keepalives_idle', '20'), ('tcp_keepalives_interval', '5'), ('tcp_keepalives_count', '3'),
-                        ('tcp_user_timeout', '35000')) AS own (name, wanted) USING (name)
-                    WHERE source = 'default' AND (name <> 'tcp_user_timeout' OR {wantsUserTimeout}))
-                """).ConfigureAwait(false);
+            await connection.Command(_statement).RunAsync(token).ConfigureAwait(false);
         }
         catch (PostgresException) when (connection.FullState == ConnectionState.Open)
         {
-            // The server may withhold the view or the settings.
-            return await query("").ConfigureAwait(false);
+            // The server may withhold the function or the settings.
         }
     }
+
+    private static string StatementFor(string options)
+    {
+        var given = TcpOption().Matches(options)
+            .Select(static option => option.Groups[1].Value.Replace('-', '_'))
+            .ToHashSet(StringComparer.OrdinalIgnoreCase);
+
+        // The user timeout would cut the operator's keepalives short.
+        if (given.Count > 0)
+        {
+            given.Add(UserTimeout);
+        }
+
+        var calls = Wanted.Where(setting => !given.Contains(setting.Name))
+            .Select(static setting => $"set_config('{setting.Name}', '{setting.Value}', false)");
+        return $"SELECT {string.Join(", ", calls)}";
+    }
+
+    [GeneratedRegex(@"(?:^|\s)(?:-c\s*|--)((?i:tcp)[\w-]+)=")]
+    private static partial Regex TcpOption();
 }

@@ -51,6 +51,7 @@ internal sealed partial class PostgresSettings
         variables.ApplySecurity();
         IgnoredLocation = variables.FindIgnoredLocation(Driver.Database);
         EnvironmentSearchPath = SearchPathOf(Driver.Options ?? Variables.Unprefixed.Get("PGOPTIONS"));
+        Keepalives = new PostgresKeepalives(Driver.Options ?? Variables.Unprefixed.Get("PGOPTIONS"));
         EnvironmentNote = variables.Applied.Count == 0
             ? IgnoredLocation?.Explanation
             : $"The environment sets {string.Join(", ", variables.Applied)}. {IgnoredLocation?.Explanation}".TrimEnd();
@@ -99,6 +100,9 @@ internal sealed partial class PostgresSettings
 
     /// <summary>The search path in PGOPTIONS, which counts if <see cref="SearchPath"/> is null.</summary>
     public string? EnvironmentSearchPath { get; }
+
+    /// <summary>The server's keepalives for the broker's own sessions.</summary>
+    public PostgresKeepalives Keepalives { get; }
 
     /// <summary>Sentences that name the variables that may explain a failure to connect; null for none.</summary>
     public string? EnvironmentNote { get; }

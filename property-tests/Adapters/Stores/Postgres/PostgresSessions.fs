@@ -44,11 +44,27 @@ let private keepalives (case: string) (urlOf: string -> string) (change: string)
             Expect.equal found expected "idle, interval, count and user timeout"
         })
 
+/// The settings of Amazon RDS.
+let private presets =
+    """
+    ALTER DATABASE DB SET tcp_keepalives_idle = 300;
+    ALTER DATABASE DB SET tcp_keepalives_interval = 30;
+    ALTER DATABASE DB SET tcp_keepalives_count = 2
+    """
+
 let private withoutSettings =
-    testCaseTask "a server that withholds its settings is used without keepalives" (fun () ->
+    testCaseTask "a server that rejects the settings is used without keepalives" (fun () ->
         task {
             let! database, url = shared.Value.NewOwnedDatabase()
-            do! shared.Value.Execute(database, "REVOKE ALL ON pg_settings FROM PUBLIC")
+
+            let withhold =
+                $"""
+                CREATE FUNCTION public.set_config(name text, value text, is_local boolean) RETURNS text
+                LANGUAGE sql AS $$ SELECT pg_catalog.set_config(replace(name, 'tcp', 'unknown'), value, is_local) $$;
+                ALTER DATABASE {database} SET search_path = public, pg_catalog
+                """
+
+            do! shared.Value.Execute(database, withhold)
             use! store = PostgresStore.OpenAsync(url, StoreOptions.Default, none)
             let! log = store.OpenLogAsync("shard-0", none)
             let listening = TaskCompletionSource()
@@ -177,8 +193,13 @@ let private replaced =
 let tests =
     testList "postgres sessions" [
         keepalives "by default" direct "SELECT" "20 5 3 35000"
-        keepalives "behind a pooler" pooled "SELECT" "20 5 3 0"
-        keepalives "with the database's setting" direct "ALTER DATABASE DB SET tcp_keepalives_idle = 99" "99 5 3 0"
+        keepalives "behind a pooler" pooled presets "300 30 2 0"
+        keepalives "despite presets" direct presets "20 5 3 35000"
+        keepalives
+            "with the URL's keepalives"
+            (fun name -> direct name + "?options=-c%20tcp_keepalives_idle=99%20--tcp-keepalives-count=4")
+            "SELECT"
+            "99 5 4 0"
         keepalives
             "with the URL's setting"
             (fun name -> direct name + "?options=-ctcp_user_timeout=7000")
