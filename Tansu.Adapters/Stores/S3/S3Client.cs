@@ -58,6 +58,7 @@ internal sealed class S3Client : IAsyncDisposable
     private readonly StoreRetries _retries;
     private readonly Hedger? _hedger;
     private readonly TaskCompletionSource _idle = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly CancellationTokenSource _closing = new();
     private int _requests = 1; // the client itself counts until it is disposed
     private volatile bool _disposed;
 
@@ -71,6 +72,7 @@ internal sealed class S3Client : IAsyncDisposable
             OnNotice = options.OnNotice,
             Policies = new BucketPolicies(place.Name, options),
             Clock = options.Clock ?? new StoreClock(options.TimeProvider),
+            RunSessionRequestAsync = attempt => RunAsync(new("?session"), attempt, _closing.Token),
         };
         _options = options;
         _ranges = new S3Ranges(this);
@@ -442,7 +444,9 @@ internal sealed class S3Client : IAsyncDisposable
         {
             _disposed = true;
             End();
+            await _closing.CancelAsync().ConfigureAwait(false);
             await _idle.Task.ConfigureAwait(false);
+            _closing.Dispose();
             _server.Dispose();
             _http.Dispose();
         }

@@ -77,6 +77,7 @@ let tests =
             S3MockTests.tests
             S3Forms.tests
             S3Providers.tests
+            S3ExpressSessions.tests
             S3Accounts.tests
             Tier.ci S3Opening.tests
             Tier.ci S3Signing.tests

@@ -7,28 +7,63 @@ namespace Tansu.Adapters.Stores;
 /// Most servers accept the form that their provider documents. If a server refuses it and says what it wants instead,
 /// all later requests have that form.
 /// </remarks>
-/// <param name="provider">The form of the first requests.</param>
-/// <param name="connect">Makes a client that sends requests of a form.</param>
-/// <param name="notice">Receives a line when the form changes.</param>
-internal sealed class S3Form(S3Provider provider, Func<S3Provider, S3Driver> connect, Action<string>? notice) : IDisposable
+internal sealed class S3Form : IDisposable
 {
     private readonly Lock _gate = new();
+    private readonly Func<S3Provider, S3Sessions, S3Driver> _connect;
+    private readonly Action<string>? _notice;
+    private readonly S3Sessions _sessions;
 
     /// <summary>Earlier clients, which may still have requests under way.</summary>
     private readonly List<S3Driver> _replaced = [];
 
-    private volatile S3Driver _driver = connect(provider);
+    private volatile S3Driver _driver;
+
+    /// <param name="provider">The form of the first requests.</param>
+    /// <param name="bucket">The bucket's name.</param>
+    /// <param name="http">Runs requests for sessions, and receives a line when the form changes.</param>
+    /// <param name="connect">Makes a client that sends requests of a form.</param>
+    public S3Form(S3Provider provider, string bucket, S3Http http, Func<S3Provider, S3Sessions, S3Driver> connect)
+    {
+        _connect = connect;
+        _notice = http.OnNotice;
+        _sessions = new S3Sessions(http, token =>
+            SendInFormAsync(driver => driver.CreateSessionAsync(new() { BucketName = bucket }, token), isPut: false));
+        _driver = connect(provider, _sessions);
+    }
 
     /// <summary>The credentials, if their source can be reloaded.</summary>
     public S3NamedCredentials? Reloadable { get; init; }
 
     /// <summary>
-    /// Sends a request, and repeats it in another form if the server refused its form. A refused request has had no
+    /// Sends a request, and repeats it if the server refused its form, keys or session. A refused request has had no
     /// effect.
     /// </summary>
     /// <param name="send">Makes and sends the request; called for each attempt.</param>
     /// <param name="isPut">Whether the request carries content.</param>
     public async Task<T> SendAsync<T>(Func<S3Driver, Task<T>> send, bool isPut = false)
+    {
+        var session = _sessions.Token;
+        try
+        {
+            return await SendInFormAsync(send, isPut).ConfigureAwait(false);
+        }
+        catch (AmazonServiceException refusal) when (session is not null && S3NamedCredentials.IsAboutKeys(refusal))
+        {
+            _sessions.Drop(session);
+        }
+
+        return await SendInFormAsync(send, isPut).ConfigureAwait(false);
+    }
+
+    public void Dispose()
+    {
+        _driver.Dispose();
+        _replaced.ForEach(static driver => driver.Dispose());
+        _sessions.Dispose();
+    }
+
+    private async Task<T> SendInFormAsync<T>(Func<S3Driver, Task<T>> send, bool isPut)
     {
         // The form may change twice: a server may want the bucket in the host, and then signed content as well.
         for (var driver = _driver; ; driver = _driver)
@@ -42,12 +77,6 @@ internal sealed class S3Form(S3Provider provider, Func<S3Provider, S3Driver> con
                 // The new client sends the request again.
             }
         }
-    }
-
-    public void Dispose()
-    {
-        _driver.Dispose();
-        _replaced.ForEach(static driver => driver.Dispose());
     }
 
     /// <summary>Whether a PUT was refused because its content is not signed.</summary>
@@ -114,8 +143,8 @@ internal sealed class S3Form(S3Provider provider, Func<S3Provider, S3Driver> con
             if (_driver == refused)
             {
                 _replaced.Add(refused);
-                _driver = connect(form);
-                notice?.Invoke(text);
+                _driver = _connect(form, _sessions);
+                _notice?.Invoke(text);
             }
         }
 

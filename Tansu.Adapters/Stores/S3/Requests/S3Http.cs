@@ -32,6 +32,9 @@ internal sealed class S3Http : DelegatingHandler
     /// <summary>Receives the time of each response.</summary>
     public required StoreClock Clock { get; init; }
 
+    /// <summary>Runs a request for a session with the store's timeouts and retries, apart from any other.</summary>
+    public required SessionRequestRunner RunSessionRequestAsync { get; init; }
+
     /// <summary>The number of responses that reported a result without a usable Date header.</summary>
     public long UndatedResponses => Interlocked.Read(ref _undatedResponses);
 

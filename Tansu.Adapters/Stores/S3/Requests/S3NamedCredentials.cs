@@ -74,7 +74,7 @@ internal sealed class S3NamedCredentials(Func<AWSCredentials> open, string failu
     }
 
     // The response to a HEAD request has no body, so an expired token appears as a bare 400.
-    private static bool IsAboutKeys(AmazonServiceException rejection) =>
+    public static bool IsAboutKeys(AmazonServiceException rejection) =>
         rejection.StatusCode is HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden
         || rejection.ErrorCode is "ExpiredToken" or "InvalidToken" or "TokenRefreshRequired" or "BadRequest";
 

@@ -126,11 +126,15 @@ internal sealed record S3Settings(string Bucket, string Prefix, Uri? Endpoint, s
         var credentials = Credentials ?? S3Credentials.Find(Variables.Credentials);
         var sender = new S3OpaqueTags(
             Provider.HasGenerations ? new S3Google(http, credentials, GoogleTokens, http.Clock) : http);
-        var form = new S3Form(Provider, provider => new S3Driver(credentials, settings.ConfigFor(provider, sender), provider), http.OnNotice)
-        {
-            Reloadable = credentials as S3NamedCredentials,
-        };
+        var form = new S3Form(Provider, Bucket, http, CreateDriver) { Reloadable = credentials as S3NamedCredentials };
         return new S3Bucket(form, settings);
+
+        S3Driver CreateDriver(S3Provider provider, S3Sessions sessions)
+        {
+            var config = settings.ConfigFor(provider, sender);
+            config.S3ExpressCredentialProvider = sessions;
+            return new S3Driver(credentials, config, provider);
+        }
     }
 
     /// <summary>Returns the given region, or else that of the profile or the instance.</summary>
