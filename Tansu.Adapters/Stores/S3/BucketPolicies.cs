@@ -45,7 +45,9 @@ public sealed class BucketPolicies(string name, StoreOptions options)
 
     internal void Observe(HttpRequestMessage request, HttpResponseMessage response)
     {
-        if (Header("x-amz-version-id") is not (null or "" or "null") || Header("x-amz-delete-marker") == "true"
+        // Cloudflare R2 has no versioning, but gives each PUT a version id. A bucket with versions shows them in reads.
+        var hasVersion = request.Method != HttpMethod.Put && Header("x-amz-version-id") is not (null or "" or "null");
+        if (hasVersion || Header("x-amz-delete-marker") == "true"
             || Header("x-ms-version-id") is not null || Header("x-ms-delete-type-permanent") == "false")
         {
             KeepsVersions = true;

@@ -103,15 +103,20 @@ let private roles =
 
 let private policies =
     inScene "a lifecycle rule is a problem, and an erasure reports versioning" (fun scene ->
-        let headers = [
+        let expiry =
             "x-amz-expiration", "expiry-date=\"Fri, 21 Dec 2040 00:00:00 GMT\", rule-id=\"tidy\""
-            "x-amz-version-id", "3"
-        ]
+
+        let isMissing key =
+            key <> "" && not (List.contains key scene.Mock.Keys)
+
+        let noKey = "<Error><Code>NoSuchKey</Code></Error>"B
 
         scene.Mock.Rule <-
             fun request ->
                 if request.method = "PUT" && request.key.EndsWith "standby/locations" then
-                    S3Mock.Instead(LoopbackHttp.Reply(200, ("ETag", "\"1\"") :: headers, [||]))
+                    S3Mock.Instead(LoopbackHttp.Reply(200, [ "ETag", "\"1\""; expiry ], [||]))
+                elif request.method = "GET" && isMissing request.key then
+                    S3Mock.Instead(LoopbackHttp.Reply(404, [ "x-amz-delete-marker", "true" ], noKey))
                 else
                     S3Mock.Serve
 

@@ -227,6 +227,22 @@ let private withoutChecksums =
             Expect.equal names [ "c" ] "names"
         })
 
+let private versions =
+    testCaseTask "a version id shows versioning in a read, but not in a write, to which R2 adds one" (fun () ->
+        task {
+            use mock = new S3Mock(ordinary)
+            use! store = openAt mock (Map.add "AWS_ENDPOINT_URL" "https://s3.example.com") "test"
+
+            let versioned body =
+                Instead(Reply(200, [ "ETag", "\"1\""; "x-amz-version-id", "3" ], body))
+
+            mock.Rule <- fun request -> versioned (if request.method = "GET" then [| 1uy |] else [||])
+            do! store.Blobs.PutAsync("a", sequence [| 1uy |], none)
+            Expect.isFalse (Seq.head store.Buckets).KeepsVersions "after a write"
+            let! _ = readBlob store.Blobs "a" 0L 1
+            Expect.isTrue (Seq.head store.Buckets).KeepsVersions "after a read"
+        })
+
 let tests =
     testList "providers" [
         keeps "Google Cloud Storage" google toGoogle "test"
@@ -237,5 +253,6 @@ let tests =
         objectLock
         directories
         withoutChecksums
+        versions
     ]
     |> Tier.ci
