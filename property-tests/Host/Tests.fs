@@ -36,4 +36,5 @@ let tests =
         MechanismTests.tests
         GuessingTests.tests
         Layers.tests
+        LibraryThreads.tests
     ]
