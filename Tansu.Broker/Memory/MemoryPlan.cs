@@ -2,6 +2,7 @@ using Tansu.Adapters.Stores;
 using Tansu.Broker.Quotas;
 using Tansu.Codec;
 using Tansu.CommandLine;
+using Tansu.Engine;
 using Tansu.Engine.Compaction;
 
 namespace Tansu.Broker.Memory;
@@ -176,6 +177,7 @@ internal sealed record MemoryPlan
         // A full store in memory still takes snapshots, which together have about half the size of the state.
         var snapshotBytes = storeBytes > 0 ? Math.Clamp(leftBytes - (heapBytes / 8), 0, stateBytes / 2) : 0;
         leftBytes -= Math.Max(snapshotBytes, connectionsBytes + oversizedBytes);
+        leftBytes -= storeBytes > 0 ? 0 : RecentBatches.BytesBeside(stateBytes);
 
         // Records in transit get what the others leave. Clients then wait, but nothing is rejected. The shares are the
         // cache, read-ahead, large requests, fetches with the reserve of live consumers, and recompression.

@@ -48,7 +48,7 @@ internal sealed class ShardOpener(
         keptFrom: default);
 
     private readonly RecentCopies _copies = new();
-    private readonly RecentBatches _batches = new(Math.Min(24 << 20, options.StateBytes / 24));
+    private readonly RecentBatches _batches = new(RecentBatches.BytesBeside(options.StateBytes));
     private readonly ArchiveCache<ArchiveIndexContent> _runIndexes = new(Math.Min(64 << 20, options.StateBytes / 8));
     private readonly ArchiveCache<ArchiveBlockContent.Row[]> _runBlocks =
         new(Math.Min(16 << 20, options.StateBytes / 16));

@@ -19,6 +19,9 @@ public sealed class RecentBatches(long capacityBytes)
     private readonly Block?[] _blocks = new Block?[Math.Max(1, capacityBytes / BatchBytes / BlockBatches)];
     private long _added;
 
+    /// <summary>Returns the memory limit that goes with a limit for the state.</summary>
+    public static long BytesBeside(long stateBytes) => Math.Min(24 << 20, stateBytes / 24);
+
     /// <summary>Remembers the idempotent batches of a committed entry.</summary>
     public void Add(IReadOnlyList<ShardEvent> events)
     {
