@@ -102,13 +102,13 @@ internal sealed record MemoryPlan
     /// <summary>Records on their way to consumers.</summary>
     public required long FetchBytes { get; init; }
 
-    /// <summary>Batches that are being recompressed, or decompressed for schema validation.</summary>
+    /// <summary>Recompressed batches until they are stored. The codecs' buffers have a limit of equal size.</summary>
     public required long RecompressionBytes { get; init; }
 
     /// <summary>The heap that is left free for <see cref="MaxConnections"/>.</summary>
     public required long ConnectionsBytes { get; init; }
 
-    /// <summary>The heap that is left free for batches that exceed a budget, and so run alone in it.</summary>
+    /// <summary>The heap that is left free for batches that exceed a budget, and for the codecs' buffers.</summary>
     public required long OversizedBytes { get; init; }
 
     /// <summary>The objects of one request or response, and of all wide requests together.</summary>

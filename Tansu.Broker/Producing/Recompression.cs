@@ -27,14 +27,16 @@ internal sealed record Recompression(
     public static async ValueTask<HeldMemory> RunAsync(
         List<Recompression> all, MessageBudget messages, CancellationToken cancellationToken)
     {
-        // Take all memory at once, so that no request waits for the budget while it holds a part of it.
-        var wantedBytes = all.Sum(static one => one.ResultBytes) + all.Max(static one => one.WorkingBytes);
-        var heldBytes = Math.Min(messages.LimitBytes, wantedBytes);
-        var memory = await HeldMemory.TakeAsync(messages.Recompression, heldBytes, cancellationToken);
+        // Take each budget's memory at once, so that no request waits for a budget while it holds a part of it.
+        var limitBytes = messages.LimitBytes;
+        var resultBytes = Math.Min(limitBytes, all.Sum(static one => one.ResultBytes));
+        var workingBytes = Math.Min(limitBytes, all.Max(static one => one.WorkingBytes));
+        var memory = await HeldMemory.TakeAsync(messages.Recompressed, resultBytes, cancellationToken);
         try
         {
+            using var working = await HeldMemory.TakeAsync(messages.CodecBuffers, workingBytes, cancellationToken);
             long usedBytes = 0;
-            foreach (var one in all.Where(one => usedBytes + one.ResultBytes + one.WorkingBytes <= heldBytes))
+            foreach (var one in all.Where(one => usedBytes + one.ResultBytes + one.WorkingBytes <= limitBytes))
             {
                 // Leave the thread that receives for other clients, and let their work run between two batches.
                 await Task.Yield();

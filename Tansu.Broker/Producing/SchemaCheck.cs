@@ -89,7 +89,7 @@ internal sealed record SchemaCheck(
         SchemaValidator validator, RecordAccess access, RequestContext context, CancellationToken cancellationToken)
     {
         var messages = access.Messages;
-        var budget = messages.Recompression;
+        var budget = messages.CodecBuffers;
         var bytes = Validation.Header.Codec == CompressionCodec.None ? 0 : BufferCopies * Validation.RecordsBytes;
         if (bytes > messages.LimitBytes)
         {

@@ -9,7 +9,7 @@ namespace Tansu.Broker.Requests;
 /// be a hundred times as large as the request's bytes. See docs/internals/memory.md.
 /// </summary>
 /// <param name="limitBytes">The most memory for one request or response. The budgets are shares of it.</param>
-/// <param name="recompressionBytes">The limit of <see cref="Recompression"/>.</param>
+/// <param name="recompressionBytes">The limit of <see cref="Recompressed"/>, and of the codecs' buffers.</param>
 internal sealed class MessageBudget(long limitBytes, long recompressionBytes)
 {
     /// <summary>Requests and responses up to this cost need no budget, so they never wait. 16 KiB.</summary>
@@ -40,11 +40,14 @@ internal sealed class MessageBudget(long limitBytes, long recompressionBytes)
     /// <summary>The most memory for one request or response.</summary>
     public long LimitBytes => limitBytes;
 
+    /// <summary>The budget of batches that have got their topic's codec, until they are stored.</summary>
+    public ByteBudget Recompressed { get; } = new(Math.Min(limitBytes, recompressionBytes));
+
     /// <summary>
-    /// The budget of batches that get their topic's codec, or are decompressed for validation. A request that exceeds
-    /// it runs alone, with up to <see cref="LimitBytes"/>.
+    /// The buffers for recompression and schema validation. A request that exceeds this budget runs alone. It is apart
+    /// from <see cref="Recompressed"/>, so that such a request waits for no commit.
     /// </summary>
-    public ByteBudget Recompression { get; } = new(Math.Min(limitBytes, recompressionBytes));
+    public ByteBudget CodecBuffers { get; } = new(Math.Min(limitBytes, recompressionBytes));
 
     /// <summary>Lets one wide request at a time be read to find its cost.</summary>
     public Lock Measuring { get; } = new();

@@ -506,8 +506,8 @@ let private memory =
                 let request = fetch "a" [ wanted 0 0L Int32.MaxValue ]
                 request.MaxBytes <- Int32.MaxValue
                 let! response = ask desk request
-                Expect.equal plan.FetchBytes (8L <<< 20) "the budget"
-                Expect.equal (answered response) [ 0, [ 0L .. 3L ] ] "batches of 1 MB"
+                Expect.equal (plan.FetchBytes / 1_000_000L) 7L "the budget in MB"
+                Expect.equal (answered response) [ 0, [ 0L .. 2L ] ] "batches of 1 MB"
             })
 
         testCaseTask "a fetch waits until replies before it have been sent, and gives back what it took"

@@ -101,7 +101,12 @@ let private live isOnDisk steps (random: Random) =
                 for KeyValue(topic, view) in Seq.truncate 1 (Seq.randomShuffleWith random views) do
                     ifReachable world momentMs (fun () ->
                         story.Broker.Restore(topic, name, Some momentMs) |> ignore
-                        Expect.equal (restoredView story.Broker name) view "a restored topic")
+                        let configs = view.Configs.Add("retention.ms", "-1").Add("retention.bytes", "-1")
+
+                        Expect.equal
+                            (restoredView story.Broker name)
+                            { view with Configs = configs }
+                            "a restored topic")
 
     // The parent forgets everything. Its forks keep their moments, also through passes of their own.
     for name in story.Broker.Cluster.Catalog.TopicsByName.Keys do

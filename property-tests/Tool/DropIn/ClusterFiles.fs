@@ -86,7 +86,7 @@ let private reading = [
             ClusterFile("f", reader.Replace("topic: t", $"topic: {resource}")) |> ignore
 
         for resource in [ "pay*"; "'*', pattern: prefixed"; "t, host: web1" ] do
-            Expect.throwsC (read resource) (_.Message >> has [ "f:"; "would never match" ])
+            Expect.throwsC (read resource) (_.Message >> has [ "f, line 2:"; "would never match" ])
 
         read "'*', host: '::1'" ()
 

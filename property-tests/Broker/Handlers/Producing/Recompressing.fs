@@ -201,6 +201,26 @@ let tests =
                 do! close desk
             })
 
+        testCaseTask "a batch whose buffers exceed the budget does not wait for the commit of another" (fun () ->
+            task {
+                let messages = Tansu.Broker.Requests.MessageBudget(32L <<< 20, 4L <<< 20)
+                let batch = ReadOnlyMemory(batchAt CompressionCodec.None nowMs 1 1_000_000)
+                use patience = new Threading.CancellationTokenSource(TimeSpan.FromSeconds 30.0)
+
+                let recompress () =
+                    let setting = CompressionSetting(CompressionCodec.Zstd, Nullable())
+                    let bytes = int64 (batch.Length - RecordBatchHeader.Length)
+                    let one = Tansu.Broker.Producing.Recompression(batch, setting, bytes, 1_048_588)
+                    Tansu.Broker.Producing.Recompression.RunAsync(ResizeArray [ one ], messages, patience.Token)
+
+                use! _first = recompress ()
+                let firstBytes = messages.Recompressed.HeldBytes
+                use! _second = recompress ()
+                Expect.isGreaterThan firstBytes 0L "the first result"
+                Expect.equal messages.Recompressed.HeldBytes (2L * firstBytes) "both results"
+                Expect.equal messages.CodecBuffers.HeldBytes 0L "the buffers"
+            })
+
         deskTest "leaves the copies of a mirror as they are" (fun desk ->
             task {
                 let! _ = desk.Create("a", 1, [ "compression.type", "gzip" ])

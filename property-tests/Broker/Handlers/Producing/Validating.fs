@@ -340,7 +340,7 @@ let tests =
                 let! answers = desk.Produce("users", [ 0, batch 1_100_000 ])
                 Expect.equal answers.Head.ErrorCode ErrorCode.MessageTooLarge "code"
                 do! expect desk "users" (batch 900_000) []
-                Expect.equal desk.Broker.Messages.Recompression.HeldBytes 0L "the memory is given back"
+                Expect.equal desk.Broker.Messages.CodecBuffers.HeldBytes 0L "the memory is given back"
                 do! close desk
             })
 
@@ -366,7 +366,7 @@ let tests =
                 let topic =
                     ProduceRequest.TopicProduceData(Name = "users", PartitionData = [| partition |])
 
-                let budget = desk.Broker.Messages.Recompression
+                let budget = desk.Broker.Messages.CodecBuffers
                 Expect.isTrue (budget.TryHold budget.LimitBytes) "other requests have all memory"
 
                 let! late =
