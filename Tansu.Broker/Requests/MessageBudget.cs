@@ -58,7 +58,7 @@ internal sealed class MessageBudget(long limitBytes, long recompressionBytes)
     /// <summary>The bytes in use now.</summary>
     public long HeldBytes => All.Sum(static budget => budget.HeldBytes);
 
-    private ByteBudget[] All => [_wide, _narrow, _narrowFetches, _rebalances, _responses, Recompression];
+    private ByteBudget[] All => [_wide, _narrow, _narrowFetches, _rebalances, _responses, Recompressed, CodecBuffers];
 
     /// <summary>The bytes of a string in a reply.</summary>
     public static long BytesOf(string? text) => Encoding.UTF8.GetByteCount(text ?? "");

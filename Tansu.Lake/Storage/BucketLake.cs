@@ -29,9 +29,8 @@ internal sealed class BucketLake(ObjectPlace place, StoreOptions options) : ILak
     /// <exception cref="LakeException">The bucket has announced such a rule.</exception>
     public async Task RequireNoExpiryAsync(string table, CancellationToken cancellationToken)
     {
-        // Readers that list a folder skip names with a leading underscore.
-        await _client.ProbeAsync(KeyOf($"{table}/_{StoreVerifier.ScratchName()}"), cancellationToken);
-        if (Policies.ExpiresIn(table))
+        await _client.ProbeAsync(KeyOf($"{table}/{BucketPolicies.ProbeName}"), cancellationToken);
+        if (Policies.ProbeExpiresIn(table))
         {
             throw new LakeException($"{Policies.Expiry} Remove the rule, or exclude the table's folder.");
         }

@@ -1,4 +1,5 @@
 using System.Text;
+using Tansu.Adapters.Stores;
 using Tansu.Lake.Catalogs;
 using Tansu.Lake.Changes;
 using Tansu.Lake.Delta;
@@ -265,7 +266,8 @@ public sealed class Table
     {
         await foreach (var file in folder.ListAsync(null, token))
         {
-            if (TableFolder.EpochOf(file.Path) is null && file.Path != IcebergFiles.HintPath && file.Bytes > 0)
+            if (TableFolder.EpochOf(file.Path) is null && file.Path != IcebergFiles.HintPath && file.Bytes > 0
+                && file.Path != BucketPolicies.ProbeName)
             {
                 return false;
             }

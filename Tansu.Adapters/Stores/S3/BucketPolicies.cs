@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+
 namespace Tansu.Adapters.Stores;
 
 /// <summary>
@@ -12,11 +14,15 @@ public sealed class BucketPolicies(string name, StoreOptions options)
     public const string ExpiryRemedy =
         "Remove the rule, or exclude the store's prefix; otherwise the cluster will lose data.";
 
+    /// <summary>The file that probes a table's folder. Query engines skip names with a leading underscore.</summary>
+    internal const string ProbeName = "_probe";
+
     private const int MaxHeaderLength = 200;
 
     /// <summary>A rule may match only some objects, so other writes disprove it only after this time.</summary>
     private static readonly TimeSpan RememberFor = TimeSpan.FromHours(1);
 
+    private readonly ConcurrentDictionary<string, bool> _expiringProbes = new();
     private Announcement? _expiry;
     private bool _hasWarned;
 
@@ -30,8 +36,8 @@ public sealed class BucketPolicies(string name, StoreOptions options)
     public string? Expiry =>
         _expiry is { } known ? $"A lifecycle rule will delete objects of {name} ({known.Rule})." : null;
 
-    /// <summary>Whether the last announcement was for an object in a folder of this name.</summary>
-    internal bool ExpiresIn(string folder) => _expiry?.Folder.EndsWith($"/{folder}/", StringComparison.Ordinal) == true;
+    /// <summary>Whether a rule was announced for the probe in a folder of this name, since the last call.</summary>
+    internal bool ProbeExpiresIn(string folder) => _expiringProbes.TryRemove($"{folder}/", out _);
 
     /// <summary>Rejects a bucket that has announced a rule.</summary>
     /// <exception cref="StoreRefusedException">The bucket will delete objects.</exception>
@@ -59,6 +65,11 @@ public sealed class BucketPolicies(string name, StoreOptions options)
         {
             var text = rule[..Math.Min(rule.Length, MaxHeaderLength)];
             _expiry = new Announcement(text, Folder(), Length(), options.TimeProvider.GetTimestamp());
+            if (request.Method == HttpMethod.Put && request.RequestUri!.Segments is [.., var parent, ProbeName])
+            {
+                _expiringProbes[parent] = true;
+            }
+
             if (!Interlocked.Exchange(ref _hasWarned, true))
             {
                 options.OnNotice?.Invoke($"{Expiry} {ExpiryRemedy}");

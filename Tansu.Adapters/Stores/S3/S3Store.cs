@@ -417,8 +417,8 @@ public sealed class S3Store : IStore, IScratchLogs, IResettableStore
     {
         try
         {
-            await _client.ProbeAsync(_client.Settings.Prefix + StoreVerifier.ScratchName(), cancellationToken)
-                .ConfigureAwait(false);
+            var key = $"{_client.Settings.Prefix}{StoreVerifier.ScratchPrefix}expiry";
+            await _client.ProbeAsync(key, cancellationToken).ConfigureAwait(false);
         }
         catch (StoreUnavailableException denied) when (denied.IsDenial)
         {
