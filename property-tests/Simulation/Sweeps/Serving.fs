@@ -93,10 +93,11 @@ let private trim (stage: Stage) =
     task {
         let! broker = LiveBroker.Start(stage, on source)
 
-        // Entries leave the store a grace period after their trim.
+        // Entries leave the store a grace period after their trim. New records make each earlier snapshot obsolete.
         let maintainTwice () : Task =
             task {
                 do! broker.Maintain()
+                do! broker.Produce("t", [ 7..10 ])
                 do! stage.Sleep(LiveBroker.GraceSeconds + 1.0)
                 do! broker.Maintain()
             }

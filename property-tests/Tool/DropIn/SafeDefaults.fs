@@ -58,7 +58,7 @@ let private lifecycle =
         shell "sh" [ "-c"; String.concat " " (tansu @ [ produce ]) ] "one\n" |> ignore
 
         Waiting.until "the new table reports the rule" (fun () ->
-            (tool again 0 "lake status a").Output.Contains "exclude the table's folder")
+            (tool again 0 "lake status a").Error.Contains "exclude the table's folder")
 
         Expect.isFalse (mock.Keys |> Seq.exists _.EndsWith(".parquet")) "no data file is written"
 
