@@ -122,8 +122,7 @@ internal sealed class LogListener(
             };
             using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
             limit.CancelAfter(connections.RequestTimeout);
-            announcer.ListenerProcessId = await connection
-                .RunAsync((open, token) => BeginAsync(server, open, token), limit.Token).ConfigureAwait(false);
+            announcer.ListenerProcessId = await connection.RunAsync(BeginAsync, limit.Token).ConfigureAwait(false);
             onConnected();
             foreach (var name in openLogNames())
             {
@@ -146,12 +145,12 @@ internal sealed class LogListener(
     }
 
     /// <returns>The id of the server process that listens.</returns>
-    private async Task<int> BeginAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
+    private async Task<int> BeginAsync(NpgsqlConnection connection, CancellationToken token)
     {
         await connection.Command($"LISTEN {LogAnnouncer.ChannelName}").RunAsync(token).ConfigureAwait(false);
-        var processId = await connection.ScalarAsync(LogAnnouncer.BeListener, token).ConfigureAwait(false) as int? ?? 0;
-        await connections.SetKeepalivesAsync(server, connection, processId, token).ConfigureAwait(false);
-        return processId;
+        return await connections.Keepalives.ApplyAsync(
+            connection, isShared: false, where => connection.ScalarAsync($"{LogAnnouncer.BeListener} {where}", token))
+            .ConfigureAwait(false) as int? ?? 0;
     }
 
     private void Signal(string logName)

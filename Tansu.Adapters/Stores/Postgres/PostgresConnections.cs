@@ -441,18 +441,14 @@ internal sealed class PostgresConnections : IAsyncDisposable
         return size;
     }
 
-    /// <summary>Sets the server's keepalives, unless the connection's server process serves other clients.</summary>
-    public Task SetKeepalivesAsync(
-        PostgresServer server, NpgsqlConnection connection, int processId, CancellationToken token) =>
-        server.Found.SharesSessions
-        || PostgresFound.AreSessionsShared(_settings, server.Found.Host, connection, processId)
-            ? Task.CompletedTask
-            : _settings.Keepalives.ApplyAsync(connection, token);
+    /// <inheritdoc cref="PostgresSettings.Keepalives"/>
+    public PostgresKeepalives Keepalives => _settings.Keepalives;
 
     private async Task<int> OnOpenedAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
     {
-        var processId = await CheckAsync(server, connection, token).ConfigureAwait(false);
-        await SetKeepalivesAsync(server, connection, processId, token).ConfigureAwait(false);
+        var processId = await Keepalives
+            .ApplyAsync(connection, server.Found.SharesSessions, where => CheckAsync(server, connection, where, token))
+            .ConfigureAwait(false);
         if (Quota.IsScarce || server.Pool.Size < _settings.Driver.MaxPoolSize)
         {
             await Quota.CountAsync(server, connection, token).ConfigureAwait(false);
@@ -466,10 +462,11 @@ internal sealed class PostgresConnections : IAsyncDisposable
     /// A standby or a pooler may have replaced the server since then, or the tables may have been migrated.
     /// </remarks>
     /// <returns>The id of the server process.</returns>
-    private async Task<int> CheckAsync(PostgresServer server, NpgsqlConnection connection, CancellationToken token)
+    private async Task<int> CheckAsync(
+        PostgresServer server, NpgsqlConnection connection, string where, CancellationToken token)
     {
         using var command = connection.Command(
-            "SELECT version, pg_is_in_recovery(), pg_backend_pid() FROM tansu_schema");
+            $"SELECT version, pg_is_in_recovery(), pg_backend_pid() FROM tansu_schema {where}");
         var row = await command.ExecuteReaderAsync(token).ConfigureAwait(false);
         await using (row.ConfigureAwait(false))
         {

@@ -20,22 +20,26 @@ internal sealed partial class PostgresKeepalives(string? options)
         ("tcp_keepalives_idle", 20), ("tcp_keepalives_interval", 5), ("tcp_keepalives_count", 3), (UserTimeout, 35_000),
     ];
 
-    private readonly string _statement = StatementFor(options ?? "");
+    private readonly string _where = WhereFor(options ?? "");
 
-    /// <summary>Makes the settings. The session must not be shared: a strict pooler would end the connection.</summary>
-    public async Task ApplyAsync(NpgsqlConnection connection, CancellationToken token)
+    /// <summary>Runs a new connection's first query, which makes the settings without another round trip.</summary>
+    /// <param name="connection">The connection.</param>
+    /// <param name="isShared">Whether the session serves other clients too. A strict pooler forbids settings.</param>
+    /// <param name="query">Runs a query that ends with the given WHERE clause.</param>
+    public async Task<T> ApplyAsync<T>(NpgsqlConnection connection, bool isShared, Func<string, Task<T>> query)
     {
         try
         {
-            await connection.Command(_statement).RunAsync(token).ConfigureAwait(false);
+            return await query(isShared ? "" : _where).ConfigureAwait(false);
         }
-        catch (PostgresException) when (connection.FullState == ConnectionState.Open)
+        catch (PostgresException) when (!isShared && connection.FullState == ConnectionState.Open)
         {
             // The server may withhold the function or the settings.
+            return await query("").ConfigureAwait(false);
         }
     }
 
-    private static string StatementFor(string options)
+    private static string WhereFor(string options)
     {
         var given = TcpOption().Matches(options)
             .Select(static option => option.Groups[1].Value.Replace('-', '_'))
@@ -49,7 +53,7 @@ internal sealed partial class PostgresKeepalives(string? options)
 
         var calls = Wanted.Where(setting => !given.Contains(setting.Name))
             .Select(static setting => $"set_config('{setting.Name}', '{setting.Value}', false)");
-        return $"SELECT {string.Join(", ", calls)}";
+        return $"WHERE concat({string.Join(", ", calls.Append("''"))}) IS NOT NULL";
     }
 
     [GeneratedRegex(@"(?:^|\s)(?:-c\s*|--)((?i:tcp)[\w-]+)=")]
