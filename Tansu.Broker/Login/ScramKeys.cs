@@ -45,12 +45,10 @@ internal sealed class ScramKeys(byte[] salt, byte[] storedKey, byte[] serverKey,
     /// <summary>Makes a random salt. A password for both mechanisms has the same salt in both.</summary>
     public static byte[] NewSalt() => RandomNumberGenerator.GetBytes(ScramUserModule.SaltBytes);
 
-    /// <summary>Derives the keys from a password, with a random salt.</summary>
-    public static ScramKeys Of(ScramMechanism mechanism, string password) => Of(mechanism, password, NewSalt());
-
-    /// <summary>Derives the keys from a password and a salt.</summary>
-    public static ScramKeys Of(ScramMechanism mechanism, string password, byte[] salt)
+    /// <summary>Derives the keys from a password and a salt, which is random unless it is given.</summary>
+    public static ScramKeys Of(ScramMechanism mechanism, string password, byte[]? salt = null)
     {
+        salt ??= NewSalt();
         return OfSalted(mechanism, mechanism.SaltPassword(password, salt, ScramUserModule.LeastIterations), salt, ScramUserModule.LeastIterations);
     }
 

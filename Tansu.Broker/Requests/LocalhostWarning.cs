@@ -40,7 +40,7 @@ internal sealed class LocalhostWarning(IReadOnlyList<Listener> listeners, ILogge
     }
 
     private static bool IsLocalhost(Node node) =>
-        node.Host.Equals("localhost", StringComparison.OrdinalIgnoreCase)
+        Endpoint.NamesLoopback(node.Host)
         || (IPAddress.TryParse(node.Host, out var address) && IPAddress.IsLoopback(address));
 
     /// <summary>

@@ -73,7 +73,7 @@ public static class PrivateFiles
     }
 
     /// <summary>Gives a file that root has just created to the owner of its directory.</summary>
-    public static void LeaveToOwner(SafeFileHandle handle, string path)
+    private static void LeaveToOwner(SafeFileHandle handle, string path)
     {
         if (OwnerAround(path) is var (user, group))
         {
@@ -83,7 +83,7 @@ public static class PrivateFiles
     }
 
     /// <summary>Gives a directory that root has just created to the owner of the directory around it.</summary>
-    public static void LeaveToOwner(string directory)
+    private static void LeaveToOwner(string directory)
     {
         if (OwnerAround(directory) is var (user, group))
         {

@@ -13,6 +13,10 @@ type Endpoint = {
     /// The host on which a listener accepts connections to 127.0.0.1 and ::1.
     static member Loopback = "localhost"
 
+    /// Whether a host is the name `Loopback`, in any case.
+    static member NamesLoopback(host: string) =
+        String.Equals(host, Endpoint.Loopback, StringComparison.OrdinalIgnoreCase)
+
     /// The host on which a listener accepts connections to all addresses of the machine.
     static member AllAddresses = "::"
 
@@ -22,7 +26,7 @@ type Endpoint = {
         | true, NonNull address when List.contains address [ Net.IPAddress.Loopback; Net.IPAddress.IPv6Loopback ] ->
             Endpoint.Loopback
         | true, NonNull address when Net.IPAddress.IsLoopback address -> advertised
-        | _ when String.Equals(advertised, Endpoint.Loopback, StringComparison.OrdinalIgnoreCase) -> Endpoint.Loopback
+        | _ when Endpoint.NamesLoopback advertised -> Endpoint.Loopback
         | _ -> Endpoint.AllAddresses
 
     /// Formats the address as `host:port`.

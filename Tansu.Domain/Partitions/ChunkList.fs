@@ -42,19 +42,6 @@ module private ChunkBlocks =
     /// places are at most half as many as the list has chunks.
     let sizeFor chunks count = min FullSize (chunks + count / 2)
 
-    /// Binary search: the first number from 0 for which `holds` is false, or `count` if there is none. No later number
-    /// may hold again.
-    let inline firstWhereNot count ([<InlineIfLambda>] holds: int -> bool) =
-        let mutable low = 0
-        let mutable high = count
-
-        while low < high do
-            let middle = low + (high - low) / 2
-
-            if holds middle then low <- middle + 1 else high <- middle
-
-        low
-
     /// Splits chunks into blocks of about the same size.
     let split (chunks: Chunk[]) =
         if chunks.Length = 0 then
@@ -103,7 +90,7 @@ type ChunkList private (blocks: Chunk[][], ends: int[], block: ChunkBlock, count
 
     /// The first block that ends after an index; the number of blocks if there is none.
     let blockOf index =
-        ChunkBlocks.firstWhereNot ends.Length (fun number -> ends[number] <= index)
+        Sorted.firstWhereNot ends.Length (fun number -> ends[number] <= index)
 
     let check index length =
         if index < 0 || length < 0 || index > count - length then
@@ -200,7 +187,7 @@ type ChunkList private (blocks: Chunk[][], ends: int[], block: ChunkBlock, count
             count
         else
             let number =
-                ChunkBlocks.firstWhereNot blocks.Length (fun number ->
+                Sorted.firstWhereNot blocks.Length (fun number ->
                     let around = blocks[number]
                     around[around.Length - 1].LastOffset < offset)
 
@@ -211,7 +198,7 @@ type ChunkList private (blocks: Chunk[][], ends: int[], block: ChunkBlock, count
                     struct (block.Chunks, inBlock)
 
             startOf number
-            + ChunkBlocks.firstWhereNot held (fun index -> around[index].LastOffset < offset)
+            + Sorted.firstWhereNot held (fun index -> around[index].LastOffset < offset)
 
     /// Returns a list with one more chunk at the end.
     member _.Add(chunk: Chunk) =

@@ -73,20 +73,13 @@ type AclIndex(policy: AclPolicy, acls: Acl[]) =
     /// Calls `take` with the ACLs that apply to a request. The binary search skips the ACLs of other principals.
     let forRequest (requester: Requester) (groups: string[]) operation (sorted: Acl[]) (take: Acl -> unit) =
         let forPrincipal (principal: string) =
-            let mutable low = 0
-            let mutable high = sorted.Length
+            let mutable next =
+                Sorted.firstWhereNot sorted.Length (fun index ->
+                    String.CompareOrdinal(sorted[index].Entry.Principal, principal) < 0)
 
-            while low < high do
-                let middle = (low + high) / 2
-
-                if String.CompareOrdinal(sorted[middle].Entry.Principal, principal) < 0 then
-                    low <- middle + 1
-                else
-                    high <- middle
-
-            while low < sorted.Length && sorted[low].Entry.Principal = principal do
-                let acl = sorted[low]
-                low <- low + 1
+            while next < sorted.Length && sorted[next].Entry.Principal = principal do
+                let acl = sorted[next]
+                next <- next + 1
 
                 if
                     Acl.isAbout operation acl.Entry

@@ -63,7 +63,7 @@ module ScramUser =
         && credential.Salt |> Array.exists (fun part -> part < ' 'B || part > '~'B)
 
     /// Whether Tansu has set both credentials from one password, which it hashes with one salt.
-    let hasOnePassword (user: ScramUser) =
+    let private hasOnePassword (user: ScramUser) =
         match List.ofSeq user.Credentials.Values with
         | [ one; other ] -> hasOwnForm one && one.Salt = other.Salt
         | _ -> false

@@ -39,7 +39,7 @@ internal static class ListenSocket
     private static IPAddress Resolve(string host)
     {
         // The default address must not depend on the resolver.
-        if (host.Equals(Endpoint.Loopback, StringComparison.OrdinalIgnoreCase))
+        if (Endpoint.NamesLoopback(host))
         {
             return IPAddress.Loopback;
         }

@@ -19,7 +19,7 @@ internal sealed class ListeningPort : IDisposable
         var first = ListenSocket.Bind(endpoint, backlog, flag);
         _sockets = [first];
         Address = (IPEndPoint)first.LocalEndPoint!;
-        if (!endpoint.Host.Equals(Endpoint.Loopback, StringComparison.OrdinalIgnoreCase))
+        if (!Endpoint.NamesLoopback(endpoint.Host))
         {
             return;
         }

@@ -45,9 +45,7 @@ internal sealed class ImportedUsers(BrokerCore broker, Dictionary<string, UserPa
         var remedy = $"tansu user create {ShellWords.Quote(name)}";
         return changes.Note(decision, $"the password of user {name}", (remedy, remedy))
             ? differing.Select(mechanism => SecurityCommand.NewAlterCredential(
-                name,
-                mechanism.Variant,
-                ScramKeys.Of(mechanism, passwords.Of(mechanism), shared ?? ScramKeys.NewSalt()).Credential))
+                name, mechanism.Variant, ScramKeys.Of(mechanism, passwords.Of(mechanism), shared).Credential))
             : [];
     }
 

@@ -191,9 +191,9 @@ let private passwords = [
 let private accepts (broker: FlaggedBroker) (token: string) =
     logsIn (broker.Connect()) "OAUTHBEARER" $"n,,\001auth=Bearer {token}\001\001"
 
-/// Makes a row whose flag tells two tokens apart. Each has the seconds until it expires, and a further claim.
 let private anyClaims = [ "OAUTH_ISSUER", "*"; "OAUTH_AUDIENCE", "*" ]
 
+/// Makes a row whose flag tells two tokens apart. Each has the seconds until it expires, and a further claim.
 let private tokenRow flag value effect accepted refused =
     row flag effect (fun given ->
         use files = new Files()

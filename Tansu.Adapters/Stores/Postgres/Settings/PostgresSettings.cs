@@ -50,8 +50,9 @@ internal sealed partial class PostgresSettings
         var variables = new PostgresVariables(parameters, Hosts);
         variables.ApplySecurity();
         IgnoredLocation = variables.FindIgnoredLocation(Driver.Database);
-        EnvironmentSearchPath = SearchPathOf(Driver.Options ?? Variables.Unprefixed.Get("PGOPTIONS"));
-        Keepalives = new PostgresKeepalives(Driver.Options ?? Variables.Unprefixed.Get("PGOPTIONS"));
+        var serverOptions = Driver.Options ?? Variables.Unprefixed.Get("PGOPTIONS");
+        EnvironmentSearchPath = SearchPathOf(serverOptions);
+        Keepalives = new PostgresKeepalives(serverOptions);
         EnvironmentNote = variables.Applied.Count == 0
             ? IgnoredLocation?.Explanation
             : $"The environment sets {string.Join(", ", variables.Applied)}. {IgnoredLocation?.Explanation}".TrimEnd();
