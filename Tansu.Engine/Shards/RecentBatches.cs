@@ -15,6 +15,9 @@ public sealed class RecentBatches(long capacityBytes)
     /// <summary>Blocks are allocated on demand, and a lookup holds the lock for only one of them.</summary>
     private const int BlockBatches = 1024;
 
+    /// <summary>Twice the longest default delivery timeout, that of librdkafka.</summary>
+    private const int RetryMs = 600_000;
+
     private readonly Lock _lock = new();
     private readonly Block?[] _blocks = new Block?[Math.Max(1, capacityBytes / BatchBytes / BlockBatches)];
     private long _added;
@@ -31,22 +34,58 @@ public sealed class RecentBatches(long capacityBytes)
             {
                 if (events[index] is ShardEvent.BatchAppended { batch: { ProducerId: >= 0 } batch })
                 {
-                    var block = _blocks[_added / BlockBatches % _blocks.Length] ??= new Block();
-                    var place = _added++ % BlockBatches;
-                    block.Keys[place] = KeyOf(
+                    var key = KeyOf(
                         batch.Partition, batch.ProducerId, batch.ProducerEpoch, batch.BaseSequence,
                         batch.LastOffsetDelta, batch.Length);
-                    block.Originals[place] = new Original(batch.BaseOffset, batch.MaxTimestampMs);
+                    Add(key, new Original(batch.BaseOffset, batch.MaxTimestampMs));
                 }
             }
         }
     }
 
-    /// <summary>Finds a batch with this producer, these sequences and this size; null if none is remembered.</summary>
-    public Original? Find(
-        TopicPartition partition, long producerId, short epoch, int baseSequence, int lastOffsetDelta, int length)
+    /// <summary>Remembers the last batches of active producers, for a broker that has not read their entries.</summary>
+    public void Add(ShardState state, long nowMs)
     {
-        var key = KeyOf(partition, producerId, epoch, baseSequence, lastOffsetDelta, length);
+        foreach (var (partition, log) in state.Partitions)
+        {
+            foreach (var (producerId, producer) in log.Producers)
+            {
+                if (nowMs - producer.LastTimeMs > RetryMs)
+                {
+                    continue;
+                }
+
+                lock (_lock)
+                {
+                    foreach (var batch in producer.Batches)
+                    {
+                        var key = KeyOf(partition, producerId, producer.Epoch, batch.BaseSequence, 0, length: 0);
+                        Add(key, new Original(batch.BaseOffset, MaxTimestampMs: long.MinValue));
+                    }
+                }
+            }
+        }
+    }
+
+    /// <summary>
+    /// Finds a batch with this producer, these sequences and this size; null if none is remembered. A batch that was
+    /// learned from a state has no size or timestamp, and matches by its first sequence.
+    /// </summary>
+    public Original? Find(
+        TopicPartition partition, long producerId, short epoch, int baseSequence, int lastOffsetDelta, int length) =>
+        Find(KeyOf(partition, producerId, epoch, baseSequence, lastOffsetDelta, length))
+        ?? Find(KeyOf(partition, producerId, epoch, baseSequence, 0, length: 0));
+
+    private void Add(ulong key, Original original)
+    {
+        var block = _blocks[_added / BlockBatches % _blocks.Length] ??= new Block();
+        var place = _added++ % BlockBatches;
+        block.Keys[place] = key;
+        block.Originals[place] = original;
+    }
+
+    private Original? Find(ulong key)
+    {
         var newest = Volatile.Read(ref _added) / BlockBatches;
         for (var number = newest; number >= 0 && number > newest - _blocks.Length; number--)
         {

@@ -906,6 +906,35 @@ let private newLeaders =
                             ]
                     })
 
+        twoTest "a broker that starts from a snapshot recognizes the retry of a batch in it" (fun space time one _ ->
+            task {
+                let timeMs = time.GetUtcNow().ToUnixTimeMilliseconds()
+
+                let send desk producerId sequence value =
+                    sendSequenced desk "t" producerId sequence timeMs value |> unblocked time
+
+                let! _ = send one 1L 0 "first"B
+                let! _ = send one 2L 0 "other"B
+
+                for shard in one.Broker.Cluster.Shards do
+                    for _ in 1..3 do
+                        shard.Replica.WantSnapshot()
+
+                        let! _ =
+                            shard.Replica.SubmitAsync(ClaimCompaction(1L, 0L), Tansu.Log.Payload.None, patience)
+                            |> unblocked time
+
+                        do! shard.Replica.LastSave
+
+                let! late = join space time 9003
+
+                for sequence in 1..5 do
+                    let! error = send late 1L sequence "later"B
+                    Expect.equal error ErrorCode.None "a later batch"
+
+                do! expectErrors (fun _ -> send late 1L 0) [ 0L, "first"B, stored; 0L, "fresh"B, unknown ]
+            })
+
         testCaseTask "an old batch gets Kafka's error from a lone node" (fun () ->
             task {
                 let time = ManualTime()
