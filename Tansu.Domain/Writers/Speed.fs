@@ -25,6 +25,8 @@ type Speed = {
     LastWrite: float
     /// The bytes of all large transfers so far.
     DeliveredBytes: int64
+    /// The sum of each produce request's bytes times its duration.
+    ByteSeconds: float
     /// The time of the last event: the end of a large transfer, or of an idle period.
     BusySince: float
 }
@@ -58,6 +60,7 @@ module Speed =
         LongWriteAt = -infinity
         LastWrite = infinity
         DeliveredBytes = 0L
+        ByteSeconds = 0.0
         BusySince = 0.0
     }
 
@@ -102,6 +105,15 @@ module Speed =
                 RecentBytes = aged.RecentBytes + float bytes
                 DeliveredBytes = delivered
         }
+
+    /// Like `afterTransfer`, for produce requests of which one commit ends seconds' worth. A brief request sees those
+    /// bytes arrive at once, so a sample lasts at least as long as its bytes took on average.
+    let afterRequest now (bytes: int64) (took: float) latency inFlight (atStart: Speed) (speed: Speed) =
+        let byteSeconds = speed.ByteSeconds + float bytes * took
+        let sampledBytes = speed.DeliveredBytes + bytes - atStart.DeliveredBytes
+        let meanSeconds = (byteSeconds - atStart.ByteSeconds) / float (max sampledBytes 1L)
+        let start = { atStart with BusySince = min atStart.BusySince (now - meanSeconds) }
+        { afterTransfer now bytes took latency inFlight start speed with ByteSeconds = byteSeconds }
 
     /// Notes a write that has succeeded. Any write lowers the round trip. A small one raises it as far as the write
     /// before it agrees, so that one late response changes nothing.

@@ -21,8 +21,8 @@ public sealed class ProduceWindow
     /// <summary>The part of its timeout that a request to a near database keeps for its commit.</summary>
     private static readonly TimeSpan CommitTime = TimeSpan.FromSeconds(3);
 
-    /// <summary>A quarter of the producers' default timeout.</summary>
-    private static readonly TimeSpan ObjectStoreBacklog = TimeSpan.FromSeconds(7);
+    /// <summary>A sixth of the producers' default timeout, since merging can take two thirds of the line.</summary>
+    private static readonly TimeSpan ObjectStoreBacklog = TimeSpan.FromSeconds(5);
 
     private readonly ReplicaOptions _options;
     private readonly TransferWindow _window;
@@ -36,6 +36,7 @@ public sealed class ProduceWindow
             Latency = () => RoundTripsPerRequest * RoundTrip,
             InitialBytes = () => IsOfDatabase ? BurstBytes : 0,
             MaxBytes = IsOfDatabase ? MaxBytes : null,
+            EndsInBursts = !IsOfDatabase,
         };
     }
 
@@ -57,12 +58,18 @@ public sealed class ProduceWindow
 
     /// <summary>
     /// The longest wait for room of a request with this timeout. A database's short window fills early in an outage,
-    /// which its requests should outlast if they can.
+    /// which its requests should outlast if they can. On an object store they should outlast a merged segment's upload.
     /// </summary>
-    public TimeSpan LongestWait(TimeSpan timeout) =>
-        CommitTime + LateBacklog is var kept && IsOfDatabase && timeout > 2 * kept
-            ? timeout - kept
-            : timeout / 2;
+    public TimeSpan LongestWait(TimeSpan timeout)
+    {
+        if (!IsOfDatabase)
+        {
+            return timeout * 2 / 3;
+        }
+
+        var kept = CommitTime + LateBacklog;
+        return timeout > 2 * kept ? timeout - kept : timeout / 2;
+    }
 
     /// <summary>Says why requests find no room, and what the operator can do.</summary>
     public string DescribeOverload() =>

@@ -21,6 +21,9 @@ internal sealed class DataObject(ReadOnlyMemory<byte>[] slices, int length, Func
     /// <summary>The object's name in the store. A repeated upload gets a new name.</summary>
     public string Name { get; set; } = "";
 
+    /// <summary>The timestamp at which the queue began the upload.</summary>
+    public long PackedAt { get; set; }
+
     /// <summary>The time in its name, in milliseconds since 1970.</summary>
     public long NamedAtMs { get; set; }
 

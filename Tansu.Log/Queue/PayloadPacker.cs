@@ -86,6 +86,12 @@ internal sealed class PayloadPacker<TCommand, TReply>(
             && CommittingSince is { } since
             && options.TimeProvider.GetElapsedTime(since) >= options.CommitInterval);
 
+    /// <summary>Whether the oldest upload is complete, and was so slow that the next may take seconds more.</summary>
+    private bool HasSlowUploadEnded =>
+        _packed is [{ Upload.IsCompleted: true } oldest, ..]
+        && options.TimeProvider.GetElapsedTime(oldest.PackedAt).TotalSeconds
+            > 1 + (2 * SpeedModule.allowedRoundTrip(options.Speed()));
+
     /// <summary>The number of the first commands that belong together: those of a data object, or else one.</summary>
     public static int UnitLength(ReadOnlySpan<PendingCommand<TCommand, TReply>> commands)
     {
@@ -129,7 +135,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
     /// Starts the uploads that the next entry needs. In an object store, the entry waits for all data objects that were
     /// started before the loop first asked, so that it stores all their commands. If there were none, it waits for
     /// those that start now. Only small payloads get entries meanwhile. At a high rate, uploads always are in flight,
-    /// so the entry takes only the finished ones.
+    /// so the entry takes only the finished ones. The same goes for a thin line.
     /// </summary>
     public Allowance PackForEntry()
     {
@@ -148,7 +154,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
             PackLoose();
         }
 
-        if (_rate.IsHigh || !PacksTogether)
+        if (_rate.IsHigh || !PacksTogether || HasSlowUploadEnded)
         {
             _awaited = 0;
         }
@@ -360,6 +366,7 @@ internal sealed class PayloadPacker<TCommand, TReply>(
         commands.ForEach(pending => Count(pending, -pending.Payload.Length));
         var dataObject = PayloadLayout.Pack(commands);
         dataObject.BypassesLogStore = commands.Exists(static pending => pending.IsGathered);
+        dataObject.PackedAt = options.TimeProvider.GetTimestamp();
         _packed.Add(dataObject);
         uploader.Start(dataObject);
         _ = WakeLoopAfterAsync(dataObject.Upload);

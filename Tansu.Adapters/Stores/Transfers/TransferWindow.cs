@@ -37,6 +37,9 @@ public sealed class TransferWindow(TimeProvider clock)
     /// <summary>Returns an upper bound for the window, given the recently delivered bytes; null for no bound.</summary>
     public Func<double, double>? MaxBytes { get; init; }
 
+    /// <summary>Whether one commit ends seconds' worth of transfers at once.</summary>
+    public bool EndsInBursts { get; init; }
+
     private double Now => SecondsOf(clock);
 
     /// <summary>Returns the time on the scale of a <see cref="Domain.Writers.Speed"/>.</summary>
@@ -144,8 +147,10 @@ public sealed class TransferWindow(TimeProvider clock)
             if (deliveredBytes is { } bytes)
             {
                 var latency = Latency?.Invoke() ?? SpeedModule.allowedRoundTrip(_speed);
-                _speed = SpeedModule.afterTransfer(
-                    Now, bytes, Now - startedAt, latency, slot.Backlog, slot.SpeedAtStart, _speed);
+                var took = Now - startedAt;
+                _speed = EndsInBursts
+                    ? SpeedModule.afterRequest(Now, bytes, took, latency, slot.Backlog, slot.SpeedAtStart, _speed)
+                    : SpeedModule.afterTransfer(Now, bytes, took, latency, slot.Backlog, slot.SpeedAtStart, _speed);
             }
 
             slot.StartedAt = null;

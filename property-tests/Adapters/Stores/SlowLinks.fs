@@ -133,6 +133,11 @@ let private databaseWindows = [
         Expect.isTrue (window.Enter(100, false)).Admitted.IsCompleted "a small request after one has ended"
     }
 
+    test "a request waits for an object store's window for two thirds of its timeout" {
+        let window = ProduceWindow.For(ReplicaOptions(DataObjectBytes = 1))
+        Expect.equal (window.LongestWait(TimeSpan.FromSeconds 30.0)).TotalSeconds 20.0 "seconds"
+    }
+
     test "a request waits for a database's window until just before its timeout" {
         let window, _, _ = ofDatabase ()
 

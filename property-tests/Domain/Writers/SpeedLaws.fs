@@ -57,6 +57,17 @@ let tests =
             Expect.equal (List.fold finish stalled [ 1..40 ]).BytesPerSecond 2e6 "4 MB in 2 s"
         }
 
+        test "a brief request that sees one commit end 8 s of requests measures the line, not the burst" {
+            let start = { Speed.unknown with BusySince = 6.0 }
+
+            let commit speed _ =
+                Speed.afterRequest 8.0 1_000_000L 8.0 0.1 8_000_000L Speed.unknown speed
+
+            let committed = List.fold commit start [ 1..8 ]
+            let speed = Speed.afterRequest 8.0 200L 2.0 0.1 8_000_000L start committed
+            Expect.floatClose Accuracy.low speed.BytesPerSecond 1e6 "8 MB in 8 s"
+        }
+
         test "one late response does not raise the round trip" {
             Expect.isLessThan (write 3.0 200e6 [ 1L ] fast).RoundTrip 0.05 "seconds"
         }

@@ -263,6 +263,39 @@ let private flushes =
                 Expect.equal (one.log.Appends - before) 3 "entries"
             })
 
+        testCaseTask "on a thin line commits a finished upload, while a later one is in flight" (fun () ->
+            task {
+                let time, ten, eleven = ManualTime(), TaskCompletionSource(), TaskCompletionSource()
+
+                let thin =
+                    ReplicaOptions(DataObjectBytes = 10_000, InlinePayloadBytes = 3000, TimeProvider = time)
+
+                let holds =
+                    beforePuts (fun content -> if content.Length < 11_000L then ten.Task else eleven.Task)
+
+                let! one = openThrough holds thin 0L (MemorySpace())
+
+                let write length =
+                    let bytes = recordBatch 1 length
+                    let payload = Payload [| ReadOnlyMemory bytes |]
+                    one.replica.SubmitAsync(appendCommand (partition 0) 1 bytes, payload, Timeout.InfiniteTimeSpan)
+
+                let gate = TaskCompletionSource()
+                one.log.Script [ After gate.Task ]
+                let first = write 10
+                SpinWait.SpinUntil(fun () -> one.log.Appends = 1)
+                let finished, inFlight = write 10_000, write 11_000
+                gate.SetResult()
+                let! _ = first.WaitAsync patience
+                time.Advance(TimeSpan.FromSeconds 2.0)
+                ten.SetResult()
+                let! _ = finished.WaitAsync patience
+                Expect.isFalse inFlight.IsCompleted "the later batch"
+                eleven.SetResult()
+                let! _ = inFlight.WaitAsync patience
+                Expect.equal one.replica.Current.EntryNumber 3L "entries"
+            })
+
         testCaseTask "reads back the same on a broker that did not write it" (fun () ->
             task {
                 let space = MemorySpace()
