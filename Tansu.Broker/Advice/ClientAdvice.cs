@@ -5,7 +5,7 @@ using Tansu.Client.Operations;
 
 namespace Tansu.Broker.Advice;
 
-/// <summary>Lists the clients that need other settings, and logs each once. Safe for any thread.</summary>
+/// <summary>Lists the producers that need other settings, and logs each once. Safe for any thread.</summary>
 internal sealed class ClientAdvice(ILogger log, TimeProvider clock)
 {
     /// <summary>Clients choose their ids, so the list has a limit.</summary>
@@ -35,10 +35,9 @@ internal sealed class ClientAdvice(ILogger log, TimeProvider clock)
 
     /// <summary>Lists a client. Warns of it, unless a client with the same id and software has had a warning.</summary>
     /// <param name="context">A request of the client.</param>
-    /// <param name="role">The word producer or consumer.</param>
     /// <param name="text">The rest of a sentence that begins with the client.</param>
     /// <param name="cure">The settings that help.</param>
-    public void Give(RequestContext context, string role, string text, string cure)
+    public void Give(RequestContext context, string text, string cure)
     {
         var clientId = context.ClientId?[..Math.Min(context.ClientId.Length, MaxIdLength)] ?? "";
         var software = context.Connection.Software;
@@ -59,7 +58,7 @@ internal sealed class ClientAdvice(ILogger log, TimeProvider clock)
 
         log.Event("client.advice").Warning(
             "The {Role:l} {ClientId} ({Software:l}) at {RemoteAddress:l} {Text:l} {Cure:l}",
-            role, clientId, software, context.Connection.RemoteAddress, text, cure);
+            "producer", clientId, software, context.Connection.RemoteAddress, text, cure);
     }
 
     private bool TryMakeRoom()

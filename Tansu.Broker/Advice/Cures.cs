@@ -49,14 +49,4 @@ internal static class Cures
     public static string LongerLinger(int lingerMs) =>
         string.Create(CultureInfo.InvariantCulture, $"Set linger.ms={lingerMs}, which is above the commit latency")
         + OrNoIdempotence;
-
-    /// <summary>The cure for commits of one partition at a time. An unknown client may be KafkaJS.</summary>
-    public static string JointCommits(ClientFamily family) => family switch
-    {
-        ClientFamily.KafkaJs => "Pass partitionsConsumedConcurrently: 50, or its number of partitions, to run()",
-        ClientFamily.Java => "Call commitSync() once per poll(), or use commitAsync()",
-        ClientFamily.Unknown =>
-            "Commit all partitions in one request. With KafkaJS, pass partitionsConsumedConcurrently: 50 to run()",
-        _ => "Commit all partitions in one request, or commit asynchronously",
-    };
 }

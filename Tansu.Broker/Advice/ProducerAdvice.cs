@@ -35,7 +35,7 @@ internal sealed class ProducerAdvice(ClientAdvice advice, Func<RequestContext, L
         else if (isWaiting && period.Depth == 1 && period.Records == period.Batches)
         {
             const string text = "waits for each record before it sends the next, so each record takes a whole commit.";
-            advice.Give(context, "producer", text, Cures.SendWithoutWaiting);
+            advice.Give(context, text, Cures.SendWithoutWaiting);
         }
         else if (isWaiting && AreFull(period, family))
         {
@@ -47,7 +47,6 @@ internal sealed class ProducerAdvice(ClientAdvice advice, Func<RequestContext, L
             // The broker cannot see linger.ms, during which the thread sleeps.
             advice.Give(
                 context,
-                "producer",
                 "may be wasting CPU, because librdkafka busy-waits while five records of a partition are in flight.",
                 Pace.areSmall(period) ? Cures.LongerLinger(Pace.lingerMs(period)) : Cures.MorePartitions);
         }
@@ -75,6 +74,6 @@ internal sealed class ProducerAdvice(ClientAdvice advice, Func<RequestContext, L
     private void AdviseOnLimit(RequestContext context, ProducePeriod period, string remedy)
     {
         var requests = period.Depth == 1 ? "1 request" : $"{period.Depth} requests";
-        advice.Give(context, "producer", $"is limited by max.in.flight ({requests}).", remedy);
+        advice.Give(context, $"is limited by max.in.flight ({requests}).", remedy);
     }
 }

@@ -74,8 +74,7 @@ internal sealed class ProducerWatches(
     /// <summary>Whether a connection's records take long enough for windows to matter.</summary>
     public bool IsSlowFor(ConnectionInfo connection) => connection.WaitsForDataStore || IsStoreSlow();
 
-    /// <summary>Whether commits are slow enough for windows to matter.</summary>
-    public bool IsStoreSlow()
+    private bool IsStoreSlow()
     {
         if (!_isStoreFast && !isStoreSlow())
         {

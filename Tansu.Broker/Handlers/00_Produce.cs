@@ -1,6 +1,5 @@
 using Tansu.Adapters.Stores;
 using Tansu.Broker.Access;
-using Tansu.Broker.Advice;
 using Tansu.Broker.Aliases;
 using Tansu.Broker.Leaders;
 using Tansu.Broker.Producing;
@@ -26,8 +25,7 @@ internal sealed class ProduceHandler(
     TransactionAccess transactionAccess,
     ProducerWatches watches,
     LeaderWatch leaders,
-    LeaderHints hints,
-    TailWatch tail) : Handler<ProduceRequest, ProduceResponse>
+    LeaderHints hints) : Handler<ProduceRequest, ProduceResponse>
 {
     /// <summary>The first version that names topics by id (KIP-516).</summary>
     private const short FirstVersionWithTopicIds = 13;
@@ -193,8 +191,6 @@ internal sealed class ProduceHandler(
         TaskCompletionSource? submitted)
     {
         var (isKnown, breaksRhythm) = (false, false);
-        var loggedTopic = recordAccess.DataStore is null ? null : plan.LoggedTopic;
-        var begun = loggedTopic is null ? 0 : recordAccess.TimeProvider.GetTimestamp();
         var number = plan.Watch?.Enter(context) ?? 0;
         try
         {
@@ -210,11 +206,6 @@ internal sealed class ProduceHandler(
                 // The outcome is unknown, so the store may still read the batches in this request's frame.
                 context.AbandonFrame();
             }
-        }
-
-        if (loggedTopic is not null)
-        {
-            tail.Note(context, loggedTopic, context.Length, recordAccess.TimeProvider.GetElapsedTime(begun));
         }
 
         if (breaksRhythm)

@@ -1,5 +1,4 @@
 using Tansu.Broker.Access;
-using Tansu.Broker.Advice;
 using Tansu.Broker.Core;
 using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
@@ -13,8 +12,7 @@ namespace Tansu.Broker.Handlers;
 /// OffsetCommit (API key 8). Version 5 dropped the retention time, 6 brought leader epochs, 7 static members, 8
 /// flexible encoding, 9 new errors for the groups of KIP-848, 10 topic ids.
 /// </summary>
-internal sealed class OffsetCommitHandler(
-    GroupAccess groupAccess, TopicAccess topicAccess, CommitWatches watches, CommitRetries retries)
+internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess topicAccess, CommitRetries retries)
     : Handler<OffsetCommitRequest, OffsetCommitResponse>
 {
     private const short FirstVersionWithTopicIds = 10;
@@ -76,7 +74,6 @@ internal sealed class OffsetCommitHandler(
             context.Connection.CommitterId = member.MemberId;
         }
 
-        var begun = context.Connection.TimeProvider.GetTimestamp();
         var generation = request.GenerationIdOrMemberEpoch;
         var offsets = retries.Arrive(request.GroupId, request.MemberId, generation, batch.Offsets);
         var committing = CoordinatorCalls.AskGroupAsync(
@@ -104,7 +101,6 @@ internal sealed class OffsetCommitHandler(
             retries.Finish(request.GroupId, request.MemberId, generation, batch.Offsets, mayBeRetried);
         }
 
-        watches.Note(context, request, begun);
         if (error == ErrorCode.GroupIdNotFound && context.Version < FirstVersionWithGroupIdNotFound)
         {
             error = ErrorCode.IllegalGeneration;

@@ -1,5 +1,4 @@
 using Tansu.Broker.Access;
-using Tansu.Broker.Advice;
 using Tansu.Broker.Aliases;
 using Tansu.Broker.Core;
 using Tansu.Broker.Leaders;
@@ -38,11 +37,11 @@ internal static class HandlerList
         };
         var table = new ApiTable(
         [
-            new ProduceHandler(records, transactions, watches, leaders, hints, new(broker.Advice, broker.TimeProvider)),
+            new ProduceHandler(records, transactions, watches, leaders, hints),
             new FetchHandler(records, cluster, leaders, hints),
             new ListOffsetsHandler(topics),
             new MetadataHandler(topics, cluster, watches),
-            new OffsetCommitHandler(groups, topics, new(broker.Advice, watches.IsStoreSlow), broker.CommitRetries),
+            new OffsetCommitHandler(groups, topics, broker.CommitRetries),
             new OffsetFetchHandler(groups, topics),
             new FindCoordinatorHandler(cluster),
             new JoinGroupHandler(groups),

@@ -67,10 +67,6 @@ internal sealed class ProducePlan(
     /// </summary>
     public bool MustEnterTransaction { get; private set; }
 
-    /// <summary>The topic of the first batch; null if there is none, or if batches bypass the log store.</summary>
-    public string? LoggedTopic =>
-        _parts is [{ BypassesLogStore: false, Batches: [var first, ..] }, ..] ? first.Topic.Name : null;
-
     /// <summary>Whether <see cref="RecompressAsync"/> has work to do before anything is submitted.</summary>
     public bool MustRecompress => _recompressions is not null;
 

@@ -48,7 +48,6 @@ let tests =
         SeveralNodes.tests
         Zones.tests
         Aliasing.tests
-        Tails.tests
         FullWindows.tests
         SeveralListeners.tests
         TwoRegions.tests

@@ -57,8 +57,6 @@ type private Scene(topic: Topic, nodeCount: int, ?isStoreFast: bool) =
     let advice =
         ClientAdvice(LoggerConfiguration().WriteTo.Sink(sink).CreateLogger(), time)
 
-    let commits = CommitWatches(advice, fun () -> true)
-
     let watches =
         ProducerWatches(
             BrokerSettings(),
@@ -145,21 +143,6 @@ type private Scene(topic: Topic, nodeCount: int, ?isStoreFast: bool) =
             time.Advance(TimeSpan.FromMilliseconds(float flow.pauseMs))
 
         refused
-
-    /// Commits single partitions in turn for 30 s, so many at once.
-    member _.Commit(context: RequestContext, partitions: int, atOnce: int) =
-        for numbers in List.chunkBySize atOnce [ 1 .. 300 * atOnce ] do
-            let begun = time.GetTimestamp()
-            time.Advance(TimeSpan.FromMilliseconds 100.0)
-
-            for number in numbers do
-                let partition =
-                    OffsetCommitRequest.OffsetCommitRequestPartition(PartitionIndex = number % partitions)
-
-                let named =
-                    OffsetCommitRequest.OffsetCommitRequestTopic(Name = "t", Partitions = [| partition |])
-
-                commits.Note(context, OffsetCommitRequest(Topics = [| named |]), begun)
 
     /// Sends so many windows of requests. Returns the number of refused batches.
     member _.Send(context: RequestContext, load: Load, windows: int) =
@@ -517,13 +500,6 @@ let private advising = [
             |> ignore
 
         Expect.equal scene.Listed [ "kafka-python-producer-1" ] "clients")
-
-    sceneTest "a consumer that commits many partitions one by one gets a warning" (fun scene ->
-        scene.Commit(scene.Connect unnamed, 1, 1)
-        scene.Commit(scene.Connect unnamed, 50, 10)
-        Expect.isEmpty scene.Warnings "one partition, and commits side by side"
-        scene.Commit(scene.Connect(unnamed, clientId = "kafkajs"), 50, 1)
-        Expect.isMatch (List.exactlyOne scene.Warnings) "consumer.*kafkajs.*partitionsConsumedConcurrently" "the cure")
 
     sceneTest "a client is listed for five minutes, and quiet ones make room in a full list" (fun scene ->
         let send clientId =
