@@ -8,8 +8,8 @@ internal static class Cures
     public const string MoreAliases = OnePartition + "Raise the broker's --node-aliases" + OrNoIdempotence;
 
     public const string MoreConnections = OnePartition
-        + "Allow more alias connections by raising --memory-limit, --max-connections or --max-connections-per-ip"
-        + OrNoIdempotence;
+        + "Allow more alias connections by raising --memory-limit, --max-connections, --max-connections-per-user or "
+        + "--max-connections-per-ip" + OrNoIdempotence;
 
     public const string NewerLibrary = OnePartition + "Use librdkafka 2.10 or later" + OrNoIdempotence;
 

@@ -68,7 +68,8 @@ internal sealed class ProducerWatches(
             ? nodes.All.Min(node => HostSpellings.CountOf(node.Host, hasTls))
             : int.MaxValue;
         var most = settings.Get(BrokerFlags.NodeAliases);
-        return new(nodes.Candidates, nodes.IsSpread, most, spellings, context.Connection.SpareConnections());
+        var spare = context.Connection.SpareConnectionsOf(context.Connection.Principal);
+        return new(nodes.Candidates, nodes.IsSpread, most, spellings, spare);
     }
 
     /// <summary>Whether a connection's records take long enough for windows to matter.</summary>

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Stores;
+using Tansu.Broker.Network;
 using Tansu.Broker.Quotas;
 using Tansu.Codec;
 using Tansu.CommandLine;
@@ -105,7 +106,7 @@ internal sealed record MemoryPlan
     /// <summary>Recompressed batches until they are stored. The codecs' buffers have a limit of equal size.</summary>
     public required long RecompressionBytes { get; init; }
 
-    /// <summary>The heap that is left free for <see cref="MaxConnections"/>.</summary>
+    /// <summary>The heap that is left free for <see cref="MaxConnections"/> and the places above it.</summary>
     public required long ConnectionsBytes { get; init; }
 
     /// <summary>The heap that is left free for batches that exceed a budget, and for the codecs' buffers.</summary>
@@ -170,7 +171,8 @@ internal sealed record MemoryPlan
             + beginningBytes;
 
         // A flag above the usual limit does not slow a broker that may never have those connections.
-        var connectionsBytes = Math.Min(maxConnections, usualConnections) * ConnectionHeapBytes;
+        var plannedConnections = Math.Min(maxConnections, usualConnections) + ConnectionAdmission.ExtraPlaces;
+        var connectionsBytes = plannedConnections * ConnectionHeapBytes;
         var oversizedBytes = Math.Min(16 * MiB, heapBytes / 8);
         var leftBytes = heapBytes + CertainReserveBytes(heapBytes) - fixedBytes;
 

@@ -5,27 +5,28 @@ using Tansu.Domain.Clients;
 namespace Tansu.Broker.Network;
 
 /// <summary>
-/// Decides which clients keep a connection to a full broker (decision 0096). Above the limit, a few newcomers may log
-/// in or send a first request. Each then displaces a connection of another holder, or is closed. Thread-safe.
+/// Counts connections for the rules of <see cref="Admission"/>. Only a login or a first request reveals the user, so a
+/// full broker still accepts a few newcomers. Thread-safe.
 /// </summary>
-/// <param name="limit">The most connections, apart from newcomers and those of the command line.</param>
-/// <param name="clock">The clock of the connections.</param>
-internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
+internal sealed class ConnectionAdmission(int limit, int userLimit)
 {
+    /// <summary>The places for newcomers, even if the reserve and the places of the tool are taken.</summary>
+    public const int LoginPlaces = 64;
+
     /// <summary>The most connections above the limit.</summary>
-    public const int ExtraPlaces = 64;
+    public const int ExtraPlaces = Admission.ReservePlaces + Admission.ToolPlaces + LoginPlaces;
 
-    /// <summary>The extra places that the command line may keep, so that looking displaces no client.</summary>
-    public const int ToolPlaces = 16;
+    private const int ListedHolders = 3;
 
-    /// <summary>A newcomer that is silent for this long gives way, but only while all extra places are taken.</summary>
+    /// <summary>A newcomer that is silent for this long is closed, but only while all extra places are taken.</summary>
     private static readonly TimeSpan MaxSilence = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan MaxLoginTime = TimeSpan.FromSeconds(3);
 
     private readonly Lock _lock = new();
 
-    /// <summary>The connections within the limit, each with its user, client id and address.</summary>
-    private readonly Dictionary<Connection, string[]> _admitted = [];
+    /// <summary>The connections within the limit or the reserve. A client is null until it is identified.</summary>
+    private readonly Dictionary<Connection, Identity?> _admitted = [];
+    private readonly Dictionary<string, int> _countsByUser = [];
     private readonly HashSet<Connection> _newcomers = [];
     private readonly HashSet<Connection> _tools = [];
 
@@ -48,14 +49,19 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
         {
             lock (_lock)
             {
-                return _newcomers.Count <= ExtraPlaces / 2;
+                return _newcomers.Count <= LoginPlaces / 2;
             }
         }
     }
 
-    /// <summary>Leaves out connections in their login, since closing one would look like a wrong password.</summary>
-    private HolderCensus<Connection> Census => field ??= new(
-        _admitted.Keys.Where(static one => !one.Wire.AwaitsLogin || one.Wire.Age >= MaxLoginTime), PlaceOf, clock);
+    /// <summary>The number of admitted connections of a user.</summary>
+    public int CountOf(string user)
+    {
+        lock (_lock)
+        {
+            return _countsByUser.GetValueOrDefault(user);
+        }
+    }
 
     /// <summary>Adds a connection that has not started yet. False if it is a newcomer above the limit.</summary>
     public bool Add(Connection connection)
@@ -64,7 +70,7 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
         {
             if (_admitted.Count < limit)
             {
-                _admitted.Add(connection, HolderOf(connection.Info, ""));
+                _admitted.Add(connection, null);
                 return true;
             }
 
@@ -73,49 +79,36 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
         }
     }
 
-    /// <summary>Notes that a client has logged in, or has sent its first request where no login is required.</summary>
-    /// <returns>
-    /// The connection that the caller must close; null if there is room. If it is this one, it may try again instead.
-    /// </returns>
-    public Connection? Identify(Connection connection, string clientId)
+    /// <summary>
+    /// Decides on a client that has logged in, or has sent its first request where no login is required. A rejected
+    /// one stays a newcomer, and may try again.
+    /// </summary>
+    public AdmissionOutcome Identify(Connection connection, string clientId)
     {
-        var holder = HolderOf(connection.Info, Creators.WithoutNumbers(clientId));
+        var user = connection.Info.Principal;
         lock (_lock)
         {
-            // A connection that is in neither set is the tool's, or is being closed already.
-            if (!_admitted.Remove(connection) && !_newcomers.Contains(connection))
+            // Re-authentication keeps a connection's place. One that is in no set is being closed already.
+            var hasPlace = _admitted.TryGetValue(connection, out var known);
+            if (known is not null || (!_admitted.Remove(connection) && !_newcomers.Remove(connection)))
             {
-                return null;
+                return AdmissionOutcome.Admitted;
             }
 
-            Connection? displaced = null;
-            if (_admitted.Count >= limit)
+            var held = _countsByUser.GetValueOrDefault(user);
+            var mayTakeToolPlace = clientId == ClientOptions.DefaultClientId && _tools.Count < Admission.ToolPlaces;
+            var outcome = Admission.judge(limit, userLimit, _admitted.Count, held, hasPlace, mayTakeToolPlace);
+            if (outcome == AdmissionOutcome.Admitted)
             {
-                if (clientId == ClientOptions.DefaultClientId && _tools.Count < ToolPlaces)
-                {
-                    _newcomers.Remove(connection);
-                    _tools.Add(connection);
-                    return null;
-                }
-
-                // Unauthenticated clients may belong to several teams, and never displace authenticated ones.
-                var found = holder[0] == ConnectionInfo.Anonymous
-                    ? Census.Displace(holder, sharedNames: 1, growth: 1, needed: 1)
-                    : Census.Displace(holder[..1], sharedNames: 0, growth: 1, needed: 1);
-                if (found.Length == 0)
-                {
-                    return connection;
-                }
-
-                displaced = found[0];
-                _admitted.Remove(displaced);
-                Census.Remove(displaced);
+                _admitted.Add(connection, new(user, clientId));
+                _countsByUser[user] = held + 1;
+            }
+            else
+            {
+                (outcome == AdmissionOutcome.AdmittedAsTool ? _tools : _newcomers).Add(connection);
             }
 
-            _newcomers.Remove(connection);
-            _admitted.Add(connection, holder);
-            Census.Update(connection);
-            return displaced;
+            return outcome;
         }
     }
 
@@ -135,35 +128,36 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
     {
         lock (_lock)
         {
-            _admitted.Remove(connection);
-            Census.Remove(connection);
+            if (_admitted.Remove(connection, out var client) && client is not null && --_countsByUser[client.User] == 0)
+            {
+                _countsByUser.Remove(client.User);
+            }
+
             _newcomers.Remove(connection);
             _tools.Remove(connection);
         }
     }
 
-    /// <summary>Names the holder that most likely leaks, and other large ones; null without connections.</summary>
-    public string? DescribeSuspect()
+    /// <summary>Lists the users or anonymous client ids with the most connections; null without any.</summary>
+    public string? DescribeHolders()
     {
+        Identity?[] clients;
         lock (_lock)
         {
-            var holders = Census.ToReport(out var total).Select(one => Describe(one, total)).ToArray();
-            return holders is [] ? null : $"The likely cause is {string.Join(". Another large holder is ", holders)}.";
+            clients = [.. _admitted.Values];
         }
+
+        var largest = clients.CountBy(NameOf).OrderByDescending(static one => one.Value).Take(ListedHolders);
+        var list = string.Join(", ", largest.Select(static one => $"{one.Key} ({one.Value})"));
+        return clients is [] ? null : $"The largest holders of the {clients.Length} connections: {list}.";
     }
 
-    private static string Describe(Holding<Connection>[] holder, long total)
+    private static string NameOf(Identity? client) => client switch
     {
-        var (user, client, address) = (holder[0], holder[1], holder[2]);
-        var origin = $"{address.Weight} of them from {address.HolderName}";
-        return user.HolderName == ConnectionInfo.Anonymous
-            ? $"the client id '{client.HolderName}': {client.Weight} of {total} connections, {origin}"
-            : $"{user.HolderName}: {user.Weight} of {total} connections, {origin} with the client id "
-                + $"'{client.HolderName}'";
-    }
-
-    private static string[] HolderOf(ConnectionInfo info, string clientId) =>
-        [BrokerUsage.Cut(info.Principal).ToString(), clientId, info.Address.ToString()];
+        null => "clients that are still connecting",
+        { User: ConnectionInfo.Anonymous } => $"the client id '{Creators.WithoutNumbers(client.ClientId)}'",
+        _ => BrokerUsage.Cut(client.User).ToString(),
+    };
 
     private static bool IsStalled(Connection newcomer)
     {
@@ -173,10 +167,5 @@ internal sealed class ConnectionAdmission(int limit, TimeProvider clock)
         return wire.Age >= MaxLoginTime || (!newcomer.IsBusy && !isLoggingIn && silence >= MaxSilence);
     }
 
-    private Place<Connection> PlaceOf(Connection one) => new(
-        one,
-        _admitted[one],
-        placeWeight: 1,
-        (long)one.Wire.Age.TotalMilliseconds,
-        one.IsBusy ? 0 : (long)one.Wire.SinceActivity.TotalMilliseconds);
+    private sealed record Identity(string User, string ClientId);
 }

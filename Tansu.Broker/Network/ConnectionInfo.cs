@@ -91,8 +91,8 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>Whether a request is in <see cref="YieldToFollowingAsync"/>.</summary>
     internal bool IsYielding { get; private set; }
 
-    /// <summary>Counts the connections that the client can open before half of a limit is reached.</summary>
-    public Func<int> SpareConnections { get; init; } = static () => int.MaxValue;
+    /// <summary>Counts the connections that the client can open as a user before half of a limit is reached.</summary>
+    public Func<string, int> SpareConnectionsOf { get; init; } = static _ => int.MaxValue;
 
     /// <summary>The timestamp of the last look for replicas in the client's rack; null before the first.</summary>
     public long? RedirectedAt { get; set; }

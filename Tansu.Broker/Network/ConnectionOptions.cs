@@ -55,6 +55,9 @@ public record ConnectionOptions(TimeProvider TimeProvider)
     /// </summary>
     public int MaxConnectionsPerAddress { get; init; } = BrokerFlags.MaxConnectionsPerIp.Default;
 
+    /// <summary>The most open connections of one user. Further ones are closed after their login.</summary>
+    public int MaxConnectionsPerUser { get; init; } = BrokerFlags.MaxConnectionsPerUser.Default;
+
     /// <summary>The time after which an idle connection that waits for no reply is closed.</summary>
     public TimeSpan IdleTimeout { get; init; } = BrokerFlags.ConnectionIdle.Default;
 

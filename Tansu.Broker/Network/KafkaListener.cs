@@ -3,6 +3,7 @@ using System.Net;
 using Serilog;
 using Serilog.Events;
 using Tansu.CommandLine;
+using Tansu.Domain.Clients;
 
 namespace Tansu.Broker.Network;
 
@@ -72,7 +73,7 @@ public sealed class KafkaListener : IAsyncDisposable
     public long SlowClientCount => Interlocked.Read(ref _slowClientCount);
 
     /// <summary>
-    /// The number of connections closed because there were too many, of all clients or of one address.
+    /// The number of connections closed because there were too many, in total, of one user or of one address.
     /// </summary>
     public long RefusedConnectionCount => Interlocked.Read(ref _refusedConnectionCount);
 
@@ -211,7 +212,7 @@ public sealed class KafkaListener : IAsyncDisposable
         {
             foreach (var stalled in _resources.Admission.TakeStalled())
             {
-                RejectAtLimit(stalled);
+                CountRejection(stalled, AdmissionOutcome.BrokerLimitReached);
                 stalled.Wire.Abort();
             }
 
@@ -258,7 +259,7 @@ public sealed class KafkaListener : IAsyncDisposable
             {
                 Address = address,
                 Handover = new(_resources.Redirects),
-                SpareConnections = () => _resources.SpareConnections(address),
+                SpareConnectionsOf = user => _resources.SpareConnections(address, user),
                 RequiresLogin = _options.RequiresLogin,
                 TimeProvider = _options.TimeProvider,
             };
@@ -305,39 +306,41 @@ public sealed class KafkaListener : IAsyncDisposable
     {
         var wire = connection.Wire;
         var mayWait = connection.Info.Login is not null && connection.Info.Has(Quirk.FailsWhenClosedAfterLogin);
-        var closed = _resources.Admission.Identify(connection, clientId);
-        while (closed == connection && mayWait && wire.Age < MaxPlaceWait && !wire.IsStopping
-            && _resources.Admission.HasRoomToWait)
+        AdmissionOutcome outcome;
+        while ((outcome = _resources.Admission.Identify(connection, clientId))
+            is AdmissionOutcome.BrokerLimitReached or AdmissionOutcome.UserLimitReached)
         {
+            if (!mayWait || wire.Age >= MaxPlaceWait || wire.IsStopping || !_resources.Admission.HasRoomToWait)
+            {
+                // The last response of a login still leaves, or the client would report a wrong password.
+                _resources.Admission.Remove(connection);
+                CountRejection(connection, outcome);
+                wire.Stop();
+                return false;
+            }
+
             await Task.Delay(PlaceCheckInterval, _options.TimeProvider).ConfigureAwait(false);
-            closed = _resources.Admission.Identify(connection, clientId);
         }
 
-        if (closed == connection)
-        {
-            // The last response of a login still leaves, or the client would report a wrong password.
-            _resources.Admission.Remove(connection);
-            RejectAtLimit(connection);
-            wire.Stop();
-        }
-        else if (closed is not null)
-        {
-            Interlocked.Increment(ref _refusedConnectionCount);
-            closed.Log.Closing(
-                "connection limit reached ({Count} open), and another client needs its place",
-                _options.MaxConnections);
-            closed.CloseGently();
-        }
-
-        return closed != connection && !wire.Closed.IsCancellationRequested;
+        return !wire.Closed.IsCancellationRequested;
     }
 
-    private void RejectAtLimit(Connection connection)
+    private void CountRejection(Connection connection, AdmissionOutcome outcome)
     {
         Interlocked.Increment(ref _refusedConnectionCount);
-        connection.Log.Warn(
-            "Rejecting the connection from {RemoteAddress}: connection limit reached ({Count} open)",
-            _options.MaxConnections);
+        if (outcome == AdmissionOutcome.UserLimitReached)
+        {
+            connection.Log.Warn(
+                "Rejecting the connection from {RemoteAddress}: {User} has reached --max-connections-per-user",
+                connection.Info.Principal);
+        }
+        else
+        {
+            connection.Log.Warn(
+                "Rejecting the connection from {RemoteAddress}: connection limit reached ({Count} open); close "
+                + "connections, or raise --max-connections",
+                _options.MaxConnections);
+        }
     }
 
     private void Refuse(IDisposable connection, string why, string remote, int count)

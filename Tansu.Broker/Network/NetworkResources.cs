@@ -25,8 +25,8 @@ internal sealed class NetworkResources(ConnectionOptions options)
     /// <summary>The connections of clients that have yet to log in.</summary>
     public Strangers Strangers { get; } = new(options.MaxStrangers);
 
-    /// <summary>The connections by their holders, within <see cref="ConnectionOptions.MaxConnections"/>.</summary>
-    public ConnectionAdmission Admission { get; } = new(options.MaxConnections, options.TimeProvider);
+    /// <summary>The connections of all users, and of each.</summary>
+    public ConnectionAdmission Admission { get; } = new(options.MaxConnections, options.MaxConnectionsPerUser);
 
     /// <summary>The gate before all new requests.</summary>
     public RequestGate Gate { get; } = new(options.TimeProvider);
@@ -40,9 +40,12 @@ internal sealed class NetworkResources(ConnectionOptions options)
     /// <summary>The number of open connections to all listeners.</summary>
     public int ConnectionCount => Volatile.Read(ref _connectionCount);
 
-    /// <inheritdoc cref="ConnectionInfo.SpareConnections"/>
-    public int SpareConnections(IPAddress address) => Math.Min(
-        (options.MaxConnections / 2) - ConnectionCount, (options.MaxConnectionsPerAddress / 2) - Addresses.Of(address));
+    /// <inheritdoc cref="ConnectionInfo.SpareConnectionsOf"/>
+    public int SpareConnections(IPAddress address, string user) => Math.Min(
+        (options.MaxConnections / 2) - ConnectionCount,
+        Math.Min(
+            (options.MaxConnectionsPerAddress / 2) - Addresses.Of(address),
+            (options.MaxConnectionsPerUser / 2) - Admission.CountOf(user)));
 
     /// <summary>Counts a connection that was opened (1) or has ended (-1).</summary>
     public void CountConnection(int change) => Interlocked.Add(ref _connectionCount, change);

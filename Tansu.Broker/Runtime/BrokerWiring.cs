@@ -87,6 +87,7 @@ internal static class BrokerWiring
             MaxLargeRequestBytes = memory.LargeRequestBytes,
             MaxConnections = memory.MaxConnections,
             MaxConnectionsPerAddress = options.Get(BrokerFlags.MaxConnectionsPerIp),
+            MaxConnectionsPerUser = options.Get(BrokerFlags.MaxConnectionsPerUser),
             MaxRequestBytesBeforeLogin = options.Has(BrokerFlags.OauthJwksUrl) ? FrameBuffer.FirstBytes : 8 * 1024,
             SlowClientTimeout = options.Get(BrokerFlags.SlowClient),
             IdleTimeout = options.Get(BrokerFlags.ConnectionIdle),

@@ -15,7 +15,7 @@ internal sealed class ShareAccess(BrokerAccess common, ShareCoordinator shares) 
 {
     /// <summary>The share sessions of this broker's clients.</summary>
     public ShareSessions Sessions { get; } =
-        new(shares, common.Settings.MaxFetchSessionPartitions / 4, common.TimeProvider)
+        new(shares, common.Settings.MaxFetchSessionPartitions / 4)
         {
             MaxSessions = common.Settings.Get(BrokerFlags.GroupShareMaxSessions),
         };

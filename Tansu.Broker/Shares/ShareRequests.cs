@@ -71,12 +71,11 @@ internal static class ShareRequests
         RequestContext context)
     {
         var user = context.Connection.Principal;
-        var holder = user == Network.ConnectionInfo.Anonymous ? request.GroupId! : user;
         var (session, code) = broker.Sessions.Enter(
-            request.GroupId!, request.MemberId!, request.Epoch, added, forgotten, holder, context.ClientGone);
+            request.GroupId!, request.MemberId!, request.Epoch, added, forgotten, user, context.ClientGone);
         return (session, new(code, code == ErrorCode.ShareSessionLimitReached
-            ? "The broker has reached its share session limit. Use fewer consumers, more brokers, or a larger "
-                + "--memory-limit."
+            ? "The broker has reached its share session limit. Use fewer consumers or more brokers, or raise "
+                + "--memory-limit or --group-share-max-share-sessions."
             : null));
     }
 

@@ -12,14 +12,8 @@ internal sealed class ShareSession(ShareCoordinator shares, string groupId, stri
     /// <summary>The member.</summary>
     public string MemberId => memberId;
 
-    /// <summary>The user or group for which the session counts when the broker has too many.</summary>
-    public required string Holder { get; init; }
-
-    /// <summary>The timestamp of the first request.</summary>
-    public required long OpenedAt { get; init; }
-
-    /// <summary>The timestamp of the last request.</summary>
-    public long UsedAt { get; set; }
+    /// <summary>The user that has opened the session.</summary>
+    public required string User { get; init; }
 
     /// <summary>The coordinator of the member's locks.</summary>
     public ShareCoordinator Shares => shares;

@@ -13,15 +13,17 @@ namespace Tansu.Broker.Shares;
 /// then releases its records. Safe to use from any thread.
 /// </summary>
 /// <param name="shares">The coordinator of locks.</param>
-/// <param name="maxPartitions">The most partitions of all sessions together.</param>
-/// <param name="clock">The clock by which sessions are idle.</param>
-internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions, TimeProvider clock)
+/// <param name="maxPartitions">The most partitions of all sessions together, apart from the reserve.</param>
+internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions)
 {
     /// <summary>The epoch of the request that opens a session.</summary>
     public const int FirstEpoch = 0;
 
     /// <summary>The epoch of the request that closes a session.</summary>
     public const int LastEpoch = -1;
+
+    /// <summary>The partitions for each place in the reserve of <see cref="Admission"/>.</summary>
+    private const int PartitionsPerPlace = 16;
 
     private readonly Lock _lock = new();
     private readonly Dictionary<(string GroupId, string MemberId), ShareSession> _sessions = [];
@@ -31,15 +33,13 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
     /// <summary>The most sessions (<c>group.share.max.share.sessions</c>).</summary>
     public int MaxSessions { get; init; } = int.MaxValue;
 
-    private HolderCensus<ShareSession> Census => field ??= new(_sessions.Values, PlaceOf, clock);
-
     /// <summary>Opens or finds the session of a request, and changes its partitions.</summary>
     /// <param name="groupId">The group.</param>
     /// <param name="memberId">The member.</param>
     /// <param name="epoch">The request's epoch. After <see cref="LastEpoch"/> the caller closes the session.</param>
     /// <param name="added">The partitions that the request names.</param>
     /// <param name="forgotten">The partitions that the member no longer fetches.</param>
-    /// <param name="holder">The user, or the group of an unauthenticated client.</param>
+    /// <param name="user">The client's principal.</param>
     /// <param name="connection">Is cancelled when the request's connection closes.</param>
     public (ShareSession? Session, ErrorCode Error) Enter(
         string groupId,
@@ -47,25 +47,21 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
         int epoch,
         TopicPartition[] added,
         TopicPartition[] forgotten,
-        string holder,
+        string user,
         CancellationToken connection)
     {
-        ShareSession? session;
-        ShareSession[] displaced = [];
         lock (_lock)
         {
-            var isKnown = _sessions.TryGetValue((groupId, memberId), out session);
+            var isKnown = _sessions.TryGetValue((groupId, memberId), out var session);
             if (epoch != FirstEpoch && (session is null || (epoch != LastEpoch && epoch != session.NextEpoch)))
             {
                 return (null, isKnown ? ErrorCode.InvalidShareSessionEpoch : ErrorCode.ShareSessionNotFound);
             }
 
-            var now = clock.GetTimestamp();
-            session ??= new ShareSession(shares, groupId, memberId, ++_lastNumber) { Holder = holder, OpenedAt = now };
-            session.UsedAt = now;
+            session ??= new ShareSession(shares, groupId, memberId, ++_lastNumber) { User = user };
             var before = isKnown ? session.Weight : 0;
             var growth = session.Weight - before + added.Count(partition => !session.Used.Contains(partition));
-            if (epoch != LastEpoch && growth > 0 && !TryMakeRoom(session.Holder, growth, !isKnown, out displaced))
+            if (epoch != LastEpoch && growth > 0 && !HasRoom(session.User, growth, !isKnown))
             {
                 return (null, ErrorCode.ShareSessionLimitReached);
             }
@@ -85,21 +81,15 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
 
             session.NextEpoch = epoch == int.MaxValue ? 1 : epoch + 1;
             _sessions[(groupId, memberId)] = session;
-            if (session.Weight != before)
-            {
-                _weight += session.Weight - before;
-                Census.Update(session);
-            }
-
+            _weight += session.Weight - before;
             if (session.Connection.Token != connection)
             {
                 session.Connection.Unregister();
                 session.Connection = connection.UnsafeRegister(state => _ = CloseAsync((ShareSession)state!), session);
             }
-        }
 
-        Array.ForEach(displaced, static one => _ = ReleaseAsync(one));
-        return (session, ErrorCode.None);
+            return (session, ErrorCode.None);
+        }
     }
 
     /// <summary>Notes the partition that a fetch has served first, so that the next one begins behind it.</summary>
@@ -133,43 +123,22 @@ internal sealed class ShareSessions(ShareCoordinator shares, long maxPartitions,
                 return;
             }
 
-            Remove(session);
+            _sessions.Remove((session.GroupId, session.MemberId));
+            _weight -= session.Weight;
+            Invariant.Require(_sessions.Count > 0 || _weight == 0, "share sessions give back all their weight");
+            session.Connection.Unregister();
         }
 
-        await ReleaseAsync(session);
+        await SideBySide.RunAsync(
+            session.Used, partition => session.Shares.AskAsync(session.Ask(partition) with { ReleasesAll = true }));
     }
 
-    private static Task<ShareAnswer[]> ReleaseAsync(ShareSession session) => SideBySide.RunAsync(
-        session.Used, partition => session.Shares.AskAsync(session.Ask(partition) with { ReleasesAll = true }));
-
-    private void Remove(ShareSession session)
+    private bool HasRoom(string user, long growth, bool isNew)
     {
-        _sessions.Remove((session.GroupId, session.MemberId));
-        _weight -= session.Weight;
-        Census.Remove(session);
-        Invariant.Require(_sessions.Count > 0 || _weight == 0, "share sessions give back all their weight");
-        session.Connection.Unregister();
+        // Only a full broker pays for counting the user's sessions.
+        var isFull = _weight + growth > maxPartitions || _sessions.Count >= MaxSessions;
+        ShareSession[] own = isFull ? [.. _sessions.Values.Where(one => one.User == user)] : [];
+        return (!isNew || Admission.fits(MaxSessions, placeSize: 1, _sessions.Count, own.Length, growth: 1))
+            && Admission.fits(maxPartitions, PartitionsPerPlace, _weight, own.Sum(static one => one.Weight), growth);
     }
-
-    /// <summary>Removes sessions of another holder so that a session can grow, or else removes none.</summary>
-    private bool TryMakeRoom(string holder, long growth, bool isNew, out ShareSession[] displaced)
-    {
-        displaced = [];
-        var needed = Math.Max(_weight + growth - maxPartitions, isNew && _sessions.Count >= MaxSessions ? 1 : 0);
-        if (needed == 0)
-        {
-            return true;
-        }
-
-        displaced = Census.Displace([holder], sharedNames: 0, growth, needed);
-        Array.ForEach(displaced, Remove);
-        return displaced.Length > 0;
-    }
-
-    private Place<ShareSession> PlaceOf(ShareSession one) => new(
-        one,
-        [one.Holder],
-        one.Weight,
-        (long)clock.GetElapsedTime(one.OpenedAt).TotalMilliseconds,
-        (long)clock.GetElapsedTime(one.UsedAt).TotalMilliseconds);
 }

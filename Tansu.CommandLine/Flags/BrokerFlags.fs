@@ -531,8 +531,18 @@ let MaxConnections =
         "--max-connections"
         (Kind.optional (Kind.count 1 Int32.MaxValue))
         (Unset "20000, scaled down if the memory limit is below 2628MiB (5753MiB with TLS)")
-        "The maximum number of open connections. At the limit, a new client displaces a connection of a holder that \
-         seems to leak, or is closed. Kafka: max.connections."
+        "The maximum number of open connections. Above it, a small reserve admits only the tansu command and users \
+         that hold few connections. Kafka: max.connections."
+    |> explained "See [connection limits](../guides/teams.md#limit-connections)."
+
+let MaxConnectionsPerUser =
+    flag
+        connections
+        "--max-connections-per-user"
+        (Kind.count 1 Int32.MaxValue)
+        (Default "2147483647")
+        "The maximum number of open Kafka connections of each user. The broker closes further ones after their login. \
+         All unauthenticated clients count as one user."
 
 let MaxConnectionsPerIp =
     flag

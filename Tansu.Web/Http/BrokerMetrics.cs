@@ -161,7 +161,7 @@ internal sealed class BrokerMetrics(string version, DateTimeOffset startedAt, IR
             .Sample(listeners.Sum(static listener => listener.MalformedRequestCount));
         text.Counter("tansu_slow_clients_total", "Connections closed because the client read responses too slowly (--slow-client-ms).")
             .Sample(listeners.Sum(static listener => listener.SlowClientCount));
-        text.Counter("tansu_connections_refused_total", "Connections rejected by a connection limit (--max-connections, --max-connections-per-ip).")
+        text.Counter("tansu_connections_refused_total", "Connections rejected by a limit: in total, per user or per IP.")
             .Sample(listeners.Sum(static listener => listener.RefusedConnectionCount));
         text.Gauge("tansu_connections", "Open client connections.").Sample(listeners.Sum(static listener => listener.ConnectionCount));
         WriteProcess(text);

@@ -35,7 +35,8 @@ internal static class KnownProblems
         var hasRefused = Watch(clock, Lately, () => listeners.Sum(static listener => listener.RefusedConnectionCount));
         problems.Add(
             "connections",
-            "Find the client with `tansu connections`, or raise --max-connections or --max-connections-per-ip.",
+            "List the clients with `tansu connections`, or raise --max-connections, --max-connections-per-user or "
+            + "--max-connections-per-ip.",
             () => FindConnectionProblem(listeners is [var first, ..] ? first.Resources.Admission : null, hasRefused()));
         problems.Add(
             "certificate",
@@ -65,7 +66,7 @@ internal static class KnownProblems
         var text = hasRejectedLately ? "Too many connections: some were rejected in the last five minutes."
             : admission is { IsFull: true } ? "The broker is at its connection limit."
             : null;
-        return text is not null && admission?.DescribeSuspect() is { } holder ? $"{text} {holder}" : text;
+        return text is not null && admission?.DescribeHolders() is { } holders ? $"{text} {holders}" : text;
     }
 
     private static ProblemReport? FindSpaceProblem(Cluster cluster)

@@ -144,6 +144,7 @@ let private rows = [
     row "--erase-within" BrokerFlags.EraseWithin (ms 86400000) "60000" (ms 60000)
     row "--max-request-bytes" BrokerFlags.MaxRequestBytes (Nullable()) "1048576" (Nullable 1048576)
     row "--max-connections" BrokerFlags.MaxConnections (Nullable()) "100" (Nullable 100)
+    row "--max-connections-per-user" BrokerFlags.MaxConnectionsPerUser 2147483647 "10" 10
     row "--max-connections-per-ip" BrokerFlags.MaxConnectionsPerIp 2147483647 "10" 10
     row "--node-aliases" BrokerFlags.NodeAliases 32 "0" 0
     row "--balance-connections" BrokerFlags.BalanceConnections false "true" true
@@ -323,6 +324,7 @@ let private badValues = [
     "--max-request-bytes", "MAX_REQUEST_BYTES", [ "0"; "2GiB" ], "number of bytes"
     "--max-connections", "MAX_CONNECTIONS", [ "0"; "-1"; "many" ], "from 1"
     "--node-aliases", "NODE_ALIASES", [ "257"; "1.5" ], "from 0"
+    "--max-connections-per-user", "MAX_CONNECTIONS_PER_USER", [ "0"; "1.5" ], "from 1"
     "--max-connections-per-ip", "MAX_CONNECTIONS_PER_IP", [ "0"; "1.5" ], "from 1"
     "--balance-connections", "BALANCE_CONNECTIONS", [ "maybe" ], "true"
     "--slow-client-ms", "SLOW_CLIENT_MS", [ "999"; "1ms" ], "from 1000"

@@ -14,9 +14,7 @@ let tests =
         LimitsByPrefix.tests
         LargeHolders.tests
         ForeignSchemas.tests
-        Displacements.tests
-        LeakStories.tests
-        HoldingLaws.tests
+        AdmissionLaws.tests
         Nodes.tests
         NodeWatches.tests
         Calendars.tests

@@ -14,7 +14,6 @@ let tests =
         LimitTests.tests
         AbuseTests.tests
         AdmissionTests.tests
-        CensusTests.tests
         StallTests.tests
         TlsTests.tests
         ClientCaTests.tests

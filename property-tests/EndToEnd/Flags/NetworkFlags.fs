@@ -171,6 +171,10 @@ let rows = [
     <| fun broker ->
         Expect.equal (served broker [ "127.0.0.1"; "127.0.0.2"; "127.0.0.3" ]) [ true; true; false ] "served"
 
+    brokerRow "--max-connections-per-user" "2" [] "closes further connections of the same user"
+    <| fun broker ->
+        Expect.equal (served broker [ "127.0.0.1"; "127.0.0.2"; "127.0.0.3" ]) [ true; true; false ] "served"
+
     brokerRow "--max-connections-per-ip" "1" [] "closes further connections of the same address"
     <| fun broker ->
         Expect.equal (served broker [ "127.0.0.1"; "127.0.0.1"; "127.0.0.2" ]) [ true; false; true ] "served"

@@ -36,6 +36,7 @@ type Cluster(scene: Scene, flags: string) as this =
             [
                 "LISTENER_URL", "sasl+tls://127.0.0.1:0"
                 "TLS_SELF_SIGNED", $"{scene.Path}/tls"
+                "MAX_CONNECTIONS_PER_USER", "200"
                 "ADMIN_USER", "root"
                 "ADMIN_PASSWORD", "root-password"
             ]

@@ -71,7 +71,8 @@ let private fetchAll (topic: string) partitions =
 
     FetchRequest(SessionEpoch = 0, Topics = [| FetchRequest.FetchTopic(Topic = topic, Partitions = wanted) |])
 
-let private ofConnections = Some("cluster", "likely cause is User:ads")
+let private ofConnections =
+    Some("cluster", @"largest holders of the \d+ connections: User:ads")
 
 let private ofTopics =
     Some("cluster", @"topics named ads\.job-.*created by User:ads")

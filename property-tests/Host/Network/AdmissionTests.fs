@@ -1,4 +1,4 @@
-/// A broker at its connection limit. Domain/Teams/Displacements.fs tests who gives way.
+/// A broker at its connection limit. Domain/Teams/AdmissionLaws.fs tests the rule itself.
 module Tansu.PropertyTests.Host.AdmissionTests
 
 open System
@@ -7,6 +7,7 @@ open System.Text
 open System.Threading.Tasks
 open Expecto
 open Tansu.Broker.Network
+open Tansu.Domain.Clients
 open Tansu.Host.Network
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Host.Fixture
@@ -23,7 +24,9 @@ let private isBusy (connection: Connection) = connection.IsBusy
 
 /// A broker with room for this many connections. A request with a user's number logs in, or stands for a certificate.
 /// Only users from 100 on have KafkaJS.
-type private Full(limit: int, requiresLogin: bool) =
+type private Full(limit: int, userLimit: int, requiresLogin: bool) =
+    let renewsLogins = ref false
+
     let toy =
         Toy(fun request ->
             if requiresLogin then
@@ -36,15 +39,24 @@ type private Full(limit: int, requiresLogin: bool) =
                 if not request.Connection.Login.IsDone then
                     request.Connection.NoteRequest(18s, (if request.Id >= 100 then 2s else 3s), null)
                     request.Connection.Login.Finish(Nullable())
+                elif renewsLogins.Value then
+                    request.Connection.Login.Finish(Nullable())
 
             request.Echo())
 
     let server =
-        new Server(toy, NetworkOptions(MaxConnections = limit, RequiresLogin = requiresLogin))
+        new Server(
+            toy,
+            NetworkOptions(MaxConnections = limit, MaxConnectionsPerUser = userLimit, RequiresLogin = requiresLogin)
+        )
 
     let clients = ResizeArray<Client>()
 
     member _.Server = server
+    member _.Admission = server.Listener.Resources.Admission
+
+    /// Lets every further request re-authenticate its connection.
+    member _.RenewLogins() = renewsLogins.Value <- true
 
     member _.Open() =
         let client = new Client(server)
@@ -108,65 +120,95 @@ type private Full(limit: int, requiresLogin: bool) =
 
 let private numbered count = [ for number in 1..count -> $"producer-{number}" ]
 
-let private fullTest name limit requiresLogin (body: Full -> Task<unit>) =
+let private limitsTest name limit userLimit requiresLogin (body: Full -> Task<unit>) =
     testCaseTask name (fun () ->
         task {
-            use full = new Full(limit, requiresLogin)
+            use full = new Full(limit, userLimit, requiresLogin)
             do! body full
         })
 
+let private fullTest name limit = limitsTest name limit Int32.MaxValue
+
 let private admission =
     testList "a full broker" [
-        fullTest "closes a connection of a large holder for another user" 6 true (fun full ->
+        fullTest "admits a small user to the reserve, closes no connection, and lists both" 20 true (fun full ->
             task {
-                let! leaked = full.Connect(1, numbered 9)
-                Expect.hasLength leaked 6 "one user gets the whole limit, and no more"
-                let! others = full.Connect(2, [ "producer-1" ])
-                Expect.hasLength others 1 "the other user"
-                let! remaining = full.CountServed(leaked, 1)
-                Expect.equal remaining 5 "the holder's connections"
-                let holder = full.Server.Listener.Resources.Admission.DescribeSuspect()
+                let! leaked = full.Connect(1, numbered 23)
+                let! others = full.Connect(2, numbered 17)
+                let! first = full.CountServed(leaked, 1)
+                let! second = full.CountServed(others, 2)
+                Expect.equal (leaked.Length, first, others.Length, second) (20, 20, 16, 16) "admitted and remaining"
 
-                Expect.stringContains
-                    holder
-                    "User:1: 5 of 6 connections, 5 of them from 127.0.0.1 with the client id 'producer-*'"
-                    "the cause"
+                let expected =
+                    "The largest holders of the 36 connections: User:1 (20), User:2 (16)."
 
-                Expect.equal full.Server.Listener.RefusedConnectionCount 4L "rejected and displaced connections"
+                Expect.equal (full.Admission.DescribeHolders()) expected "the report"
+                Expect.equal full.Server.Listener.RefusedConnectionCount 4L "rejected connections"
             })
 
-        fullTest "leaves a larger user's connections alone when another one leaks" 16 true (fun full ->
+        fullTest "keeps clients that re-authenticate while the reserve is in use" 4 true (fun full ->
             task {
-                let! steady = full.Connect(1, numbered 12)
-                let! _ = full.CountServed(steady, 1)
-                let! leaked = full.Connect(2, numbered 6)
-                let! remaining = full.CountServed(steady, 1)
-                Expect.equal (remaining, leaked.Length) (12, 4) "the connections of both"
-                let holders = full.Server.Listener.Resources.Admission.DescribeSuspect()
-
-                for holder in [ "is User:1: 12 of 16"; "is User:2: 4 of 16"; ". Another large holder is " ] do
-                    Expect.stringContains holders holder "both users, whoever is blamed"
+                let! old = full.Connect(1, numbered 4)
+                let! _ = full.Connect(2, numbered 2)
+                full.RenewLogins()
+                let! _ = full.CountServed(old, 1)
+                let! remaining = full.CountServed(old, 1)
+                Expect.equal (remaining, full.Admission.CountOf "User:1") (4, 4) "served and counted"
             })
 
-        fullTest "lets KafkaJS wait for a place after its login" 4 true (fun full ->
+        fullTest "keeps a place for a client that logs in slowly" 4 true (fun full ->
             task {
-                let! old = full.Connect(100, numbered 4)
-                let late = full.Open()
-                let! isLoggedIn = full.IsServed(late, 100, "late")
-                Expect.isTrue isLoggedIn "the login"
-                let served = full.IsServed(late, 100, "late")
-                do! Task.Delay 300
-                Expect.isFalse served.IsCompleted "its first request waits"
-                (old.Head :> IDisposable).Dispose()
-                let! isServed = served
-                Expect.isTrue isServed "once there is room"
+                let slow = full.Open()
+                do! eventually "it is accepted" (fun () -> full.Server.Listener.ConnectionCount = 1)
+                let! _ = full.Connect(1, numbered 4)
+                let! served = full.CountServed([ slow; slow ], 1)
+                Expect.equal served 2 "its login and its first request"
             })
 
-        fullTest "lets only half of the extra places wait" 4 true (fun full ->
+        limitsTest "limits each user, and frees the place of a closed connection" 100 3 true (fun full ->
+            task {
+                let! leaked = full.Connect(1, numbered 5)
+                let! others = full.Connect(2, numbered 3)
+                let! tools = full.Connect(1, [ "tansu" ])
+                Expect.equal (leaked.Length, others.Length, tools.Length) (3, 3, 1) "admitted connections"
+
+                let said =
+                    List.last (full.Server.Lines.AtLeast Serilog.Events.LogEventLevel.Warning)
+
+                Expect.isMatch said "User:1.* has reached --max-connections-per-user" "the log"
+                (leaked.Head :> IDisposable).Dispose()
+                do! eventually "it has ended" (fun () -> full.Admission.CountOf "User:1" = 2)
+                let! again = full.Connect(1, numbered 2)
+                Expect.hasLength again 1 "admitted afterwards"
+            })
+
+        limitsTest "leaves aliases only half of a user's limit" 100 10 true (fun full ->
+            task {
+                let! _ = full.Connect(1, numbered 2)
+                let info = (Seq.head full.Server.Listener.Connections).Info
+                Expect.equal (info.SpareConnectionsOf.Invoke "User:1") 3 "spare connections"
+            })
+
+        for name, limit, userLimit in [ "the broker", 4, 100; "its user", 100, 4 ] do
+            limitsTest $"lets KafkaJS wait for a place at the limit of {name}" limit userLimit true (fun full ->
+                task {
+                    let! old = full.Connect(100, numbered 4)
+                    let late = full.Open()
+                    let! isLoggedIn = full.IsServed(late, 100, "late")
+                    Expect.isTrue isLoggedIn "the login"
+                    let served = full.IsServed(late, 100, "late")
+                    do! Task.Delay 300
+                    Expect.isFalse served.IsCompleted "its first request waits"
+                    (old.Head :> IDisposable).Dispose()
+                    let! isServed = served
+                    Expect.isTrue isServed "once there is room"
+                })
+
+        fullTest "lets only half of the login places wait" 4 true (fun full ->
             task {
                 let! _ = full.Connect(100, numbered 4)
                 let watch = Diagnostics.Stopwatch.StartNew()
-                let late = [ for _ in 0 .. ConnectionAdmission.ExtraPlaces / 2 -> full.Open() ]
+                let late = [ for _ in 0 .. ConnectionAdmission.LoginPlaces / 2 -> full.Open() ]
                 do! eventually "all are accepted" (fun () -> full.Server.Listener.ConnectionCount = 4 + late.Length)
                 let! loggedIn = full.CountServed(late, 100)
                 Expect.equal loggedIn late.Length "finished logins"
@@ -184,64 +226,19 @@ let private admission =
                 Expect.equal loggedIn 10 "finished logins"
             })
 
-        fullTest "gives a second user its share, and then displaces neither" 7 true (fun full ->
+        fullTest "counts unauthenticated clients as one user, and lists their client ids" 5 false (fun full ->
             task {
-                let! _ = full.Connect(1, numbered 7)
-                let! second = full.Connect(2, numbered 4)
-                let! first = full.Connect(1, numbered 2)
-                let! again = full.Connect(2, numbered 2)
-                Expect.equal (second.Length, first.Length, again.Length) (3, 0, 0) "admitted connections"
+                let! served = full.Connect(0, "billing" :: numbered 6 @ [ "shop" ])
+                Expect.hasLength served 5 "admitted connections"
+                let expected = "the client id 'producer-*' (4), the client id 'billing' (1)."
+                Expect.stringEnds (full.Admission.DescribeHolders()) expected "the report"
             })
 
-        fullTest "gives a second user half of the places of one that has exceeded the limit" 12 true (fun full ->
-            task {
-                let! _ = full.Connect(1, numbered 13)
-                let! second = full.Connect(2, numbered 8)
-                let! first = full.Connect(1, numbered 2)
-                Expect.equal (second.Length, first.Length) (6, 0) "admitted connections"
-            })
-
-        fullTest "leaves running clients alone if none holds many connections" 6 false (fun full ->
-            task {
-                let! _ = full.Connect(0, [ "a"; "a"; "a"; "b"; "b"; "b" ])
-                let! later = full.Connect(0, [ "c"; "d" ])
-                Expect.isEmpty later "admitted connections"
-            })
-
-        fullTest "closes no connection of a user for another client of the same user" 6 true (fun full ->
-            task {
-                let! _ = full.Connect(1, numbered 6)
-                let! later = full.Connect(1, [ "other" ])
-                Expect.isEmpty later "admitted connections"
-            })
-
-        fullTest "never closes an authenticated client for an anonymous one" 4 true (fun full ->
-            task {
-                let! _ = full.Connect(1, numbered 4)
-                let! anonymous = full.Connect(0, [ "other" ])
-                Expect.isEmpty anonymous "admitted connections"
-            })
-
-        fullTest "goes by client id without logins" 5 false (fun full ->
-            task {
-                let! steady = full.Connect(0, [ "billing" ])
-                let! leaked = full.Connect(0, numbered 6)
-                let! other = full.Connect(0, [ "shop" ])
-                Expect.equal (leaked.Length, other.Length) (4, 1) "admitted connections"
-                let! remaining = full.CountServed(leaked, 0)
-                Expect.equal remaining 3 "the connections of the leak"
-                let! isServed = full.IsServed(steady.Head, 0, "")
-                Expect.isTrue isServed "the oldest connection belongs to another application"
-            })
-
-        fullTest "admits a few connections of the tool, although no holder is large" 2 false (fun full ->
+        fullTest "admits a few connections of the tool, although its user holds all others" 2 false (fun full ->
             task {
                 let! _ = full.Connect(0, [ "a"; "b" ])
-
-                let! tools =
-                    full.Connect(0, List.replicate (ConnectionAdmission.ToolPlaces + 1) "tansu")
-
-                Expect.hasLength tools ConnectionAdmission.ToolPlaces "admitted connections"
+                let! tools = full.Connect(0, List.replicate (Admission.ToolPlaces + 1) "tansu")
+                Expect.hasLength tools Admission.ToolPlaces "admitted connections"
             })
 
         fullTest "closes silent newcomers when they take all extra places" 4 false (fun full ->
@@ -251,13 +248,12 @@ let private admission =
                 for _ in 1 .. ConnectionAdmission.ExtraPlaces + 20 do
                     full.Open() |> ignore
 
-                let! other = full.Connect(0, [ "shop" ])
+                let! other = full.Connect(0, [ "tansu" ])
                 Expect.hasLength other 1 "a client after them"
                 let most = 4 + ConnectionAdmission.ExtraPlaces
                 Expect.isLessThanOrEqual full.Server.Listener.ConnectionCount most "open connections"
                 do! full.Server.Listener.StopAsync patience
-                let admission = full.Server.Listener.Resources.Admission
-                do! eventually "no holder is left" (fun () -> isNull (admission.DescribeSuspect()))
+                do! eventually "no holder is left" (fun () -> isNull (full.Admission.DescribeHolders()))
             })
     ]
 

@@ -86,7 +86,7 @@ type private Scene(topic: Topic, nodeCount: int, ?isStoreFast: bool) =
                 CancellationToken.None,
                 TimeProvider = time,
                 Software = defaultArg software "librdkafka 2.16.0",
-                SpareConnections = Func<int>(fun () -> defaultArg spare 1000)
+                SpareConnectionsOf = Func<string, int>(fun _ -> defaultArg spare 1000)
             )
 
         RequestContext(connection, 9s, 0, defaultArg clientId "orders")

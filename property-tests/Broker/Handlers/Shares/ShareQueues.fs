@@ -451,7 +451,7 @@ let private sessions =
 
         deskTest "sessions have a limit, and end with their connection" (fun desk ->
             task {
-                let sessions = ShareSessions(desk.Broker.Cluster.Shares, 10L, TimeProvider.System)
+                let sessions = ShareSessions(desk.Broker.Cluster.Shares, 10L)
 
                 let five = [|
                     for index in 0..4 ->
@@ -470,42 +470,27 @@ let private sessions =
                 Expect.equal (enter "b" CancellationToken.None) ErrorCode.None "the room of the closed one"
             })
 
-        deskTest "a leak of sessions gives way to a small team, and takes nothing from a larger one" (fun desk ->
-            task {
-                for isLeakBusy in [ false; true ] do
-                    let time = Tansu.PropertyTests.Host.ManualTime()
-                    let sessions = ShareSessions(desk.Broker.Cluster.Shares, 128L, time)
+        // An empty session counts as two partitions.
+        for limit, maxPartitions, maxSessions, few in [ "sessions", 10_000L, 200, 16; "partitions", 400L, 10_000, 128 ] do
+            deskTest $"at the limit of {limit}, no session is closed, and a small user gets the reserve" (fun desk ->
+                task {
+                    let sessions =
+                        ShareSessions(desk.Broker.Cluster.Shares, maxPartitions, MaxSessions = maxSessions)
 
-                    let admitted epoch (holder: string) count =
+                    let admitted epoch (user: string) count =
                         let enter number =
                             let struct (_, error) =
-                                sessions.Enter(
-                                    holder,
-                                    string number,
-                                    epoch,
-                                    [||],
-                                    [||],
-                                    holder,
-                                    CancellationToken.None
-                                )
+                                sessions.Enter(user, string number, epoch, [||], [||], user, CancellationToken.None)
 
                             error = ErrorCode.None
 
                         List.length (List.filter enter [ 1..count ])
 
-                    Expect.equal (admitted 0 "shop" 45) 45 "the larger team"
-                    time.Advance(TimeSpan.FromMinutes 1.0)
-                    Expect.equal (admitted 1 "shop" 45) 45 "its fetches"
-                    Expect.equal (admitted 0 "ads" 100) 19 "the leak gets the free room"
-                    time.Advance(TimeSpan.FromSeconds 10.0)
-
-                    if isLeakBusy then
-                        Expect.equal (admitted 1 "ads" 19) 19 "the fetches of the leak"
-
-                    Expect.equal (admitted 0 "mail" 3) 3 "the small team"
-                    Expect.equal (admitted 2 "shop" 45) 45 "the larger team goes on"
-                    Expect.equal (admitted 0 "ads" 100) 16 "the room is not taken back"
-            })
+                    Expect.equal (admitted 0 "ads" 300) 200 "a sole user gets the limit"
+                    Expect.equal (admitted 0 "shop" 300) few "another user"
+                    Expect.equal (admitted 1 "ads" 300, admitted 1 "shop" 300) (200, few) "their next fetches"
+                    Expect.equal (admitted 0 "ads" 300) 200 "sessions that are opened again"
+                })
     ]
 
 let private offsets =
