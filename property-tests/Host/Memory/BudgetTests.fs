@@ -83,6 +83,8 @@ let private fits (store: string) (standby: string option) (hasTables: bool) =
                 Expect.isLessThanOrEqual plan.UnmergedBytes (heapBytes / 2L) size
                 Expect.isGreaterThanOrEqual plan.LargeRequestBytes (min (heapBytes / 20L) (512L * mebi)) size
 
+let private extraPlaces = int64 Tansu.Broker.Network.ConnectionAdmission.ExtraPlaces
+
 let tests =
     testList "memory budgets" [
         for hasTables in [ false; true ] do
@@ -141,7 +143,8 @@ let tests =
                 let plan =
                     MemoryPlan.For(optionsOf [ "--storage-engine=s3://bucket/store" ], heapBytes)
 
-                let tlsBytes = min 20_000L (heapBytes / 4L / (72L * 1024L)) * 40L * 1024L
+                let tlsBytes =
+                    (min 20_000L (heapBytes / 4L / (72L * 1024L)) + extraPlaces) * 40L * 1024L
 
                 let allBytes =
                     MemoryLimit.HardLimitBytes(containerBytes, heapBytes, availableBytes, false)
@@ -150,6 +153,11 @@ let tests =
                     + tlsBytes
 
                 Expect.isLessThanOrEqual allBytes containerBytes $"{containerBytes / mebi} MiB"
+
+        testCase "leave memory for the connections above the limit"
+        <| fun () ->
+            let plan = MemoryPlan.For(optionsOf [], 128L * mebi)
+            Expect.equal plan.ConnectionsBytes ((1024L + extraPlaces) * 10L * 1024L) "10 KiB each"
 
         testCase "that reject do not shrink for tables or a store in memory"
         <| fun () ->
