@@ -1,8 +1,8 @@
 using Tansu.Adapters.Stores;
-using Tansu.Broker.Network;
 using Tansu.Broker.Quotas;
 using Tansu.Codec;
 using Tansu.CommandLine;
+using Tansu.Domain.Clients;
 using Tansu.Engine;
 using Tansu.Engine.Compaction;
 
@@ -171,7 +171,7 @@ internal sealed record MemoryPlan
             + beginningBytes;
 
         // A flag above the usual limit does not slow a broker that may never have those connections.
-        var plannedConnections = Math.Min(maxConnections, usualConnections) + ConnectionAdmission.ExtraPlaces;
+        var plannedConnections = Math.Min(maxConnections, usualConnections) + Admission.ExtraPlaces;
         var connectionsBytes = plannedConnections * ConnectionHeapBytes;
         var oversizedBytes = Math.Min(16 * MiB, heapBytes / 8);
         var leftBytes = heapBytes + CertainReserveBytes(heapBytes) - fixedBytes;

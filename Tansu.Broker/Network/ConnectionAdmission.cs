@@ -10,12 +10,6 @@ namespace Tansu.Broker.Network;
 /// </summary>
 internal sealed class ConnectionAdmission(int limit, int userLimit)
 {
-    /// <summary>The places for newcomers, even if the reserve and the places of the tool are taken.</summary>
-    public const int LoginPlaces = 64;
-
-    /// <summary>The most connections above the limit.</summary>
-    public const int ExtraPlaces = Admission.ReservePlaces + Admission.ToolPlaces + LoginPlaces;
-
     private const int ListedHolders = 3;
 
     /// <summary>A newcomer that is silent for this long is closed, but only while all extra places are taken.</summary>
@@ -49,7 +43,7 @@ internal sealed class ConnectionAdmission(int limit, int userLimit)
         {
             lock (_lock)
             {
-                return _newcomers.Count <= LoginPlaces / 2;
+                return _newcomers.Count <= Admission.LoginPlaces / 2;
             }
         }
     }

@@ -207,7 +207,7 @@ public sealed class KafkaListener : IAsyncDisposable
     internal async ValueTask UntilRoomAsync(CancellationToken stopping)
     {
         // Listeners that accept at the same moment may exceed the limit by one connection each.
-        while (_resources.ConnectionCount - ConnectionAdmission.ExtraPlaces >= _options.MaxConnections
+        while (_resources.ConnectionCount - Admission.ExtraPlaces >= _options.MaxConnections
             && !stopping.IsCancellationRequested)
         {
             foreach (var stalled in _resources.Admission.TakeStalled())

@@ -23,6 +23,14 @@ module Admission =
     [<Literal>]
     let ToolPlaces = 16
 
+    /// The places for connections whose user is not known yet, even if all other places are taken.
+    [<Literal>]
+    let LoginPlaces = 64
+
+    /// The most connections above the limit.
+    [<Literal>]
+    let ExtraPlaces = ReservePlaces + ToolPlaces + LoginPlaces
+
     /// Whether a user that has `held` of the `total` may add `growth`. One place of the reserve counts as `placeSize`.
     /// A user that holds the whole limit gets nothing from the reserve, however low the limit is.
     let fits (limit: int64) (placeSize: int) (total: int64) (held: int64) (growth: int64) =

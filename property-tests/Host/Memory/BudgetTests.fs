@@ -83,7 +83,7 @@ let private fits (store: string) (standby: string option) (hasTables: bool) =
                 Expect.isLessThanOrEqual plan.UnmergedBytes (heapBytes / 2L) size
                 Expect.isGreaterThanOrEqual plan.LargeRequestBytes (min (heapBytes / 20L) (512L * mebi)) size
 
-let private extraPlaces = int64 Tansu.Broker.Network.ConnectionAdmission.ExtraPlaces
+let private extraPlaces = int64 Tansu.Domain.Clients.Admission.ExtraPlaces
 
 let tests =
     testList "memory budgets" [

@@ -208,7 +208,7 @@ let private admission =
             task {
                 let! _ = full.Connect(100, numbered 4)
                 let watch = Diagnostics.Stopwatch.StartNew()
-                let late = [ for _ in 0 .. ConnectionAdmission.LoginPlaces / 2 -> full.Open() ]
+                let late = [ for _ in 0 .. Admission.LoginPlaces / 2 -> full.Open() ]
                 do! eventually "all are accepted" (fun () -> full.Server.Listener.ConnectionCount = 4 + late.Length)
                 let! loggedIn = full.CountServed(late, 100)
                 Expect.equal loggedIn late.Length "finished logins"
@@ -245,12 +245,12 @@ let private admission =
             task {
                 let! _ = full.Connect(0, numbered 4)
 
-                for _ in 1 .. ConnectionAdmission.ExtraPlaces + 20 do
+                for _ in 1 .. Admission.ExtraPlaces + 20 do
                     full.Open() |> ignore
 
                 let! other = full.Connect(0, [ "tansu" ])
                 Expect.hasLength other 1 "a client after them"
-                let most = 4 + ConnectionAdmission.ExtraPlaces
+                let most = 4 + Admission.ExtraPlaces
                 Expect.isLessThanOrEqual full.Server.Listener.ConnectionCount most "open connections"
                 do! full.Server.Listener.StopAsync patience
                 do! eventually "no holder is left" (fun () -> isNull (full.Admission.DescribeHolders()))
