@@ -8,8 +8,8 @@ internal static class Cures
     public const string MoreAliases = OnePartition + "Raise the broker's --node-aliases" + OrNoIdempotence;
 
     public const string MoreConnections = OnePartition
-        + "Allow more alias connections by raising --memory-limit, --max-connections or --max-connections-per-ip"
-        + OrNoIdempotence;
+        + "Allow more alias connections by raising --memory-limit, --max-connections, --max-connections-per-user or "
+        + "--max-connections-per-ip" + OrNoIdempotence;
 
     public const string NewerLibrary = OnePartition + "Use librdkafka 2.10 or later" + OrNoIdempotence;
 
@@ -49,14 +49,4 @@ internal static class Cures
     public static string LongerLinger(int lingerMs) =>
         string.Create(CultureInfo.InvariantCulture, $"Set linger.ms={lingerMs}, which is above the commit latency")
         + OrNoIdempotence;
-
-    /// <summary>The cure for commits of one partition at a time. An unknown client may be KafkaJS.</summary>
-    public static string JointCommits(ClientFamily family) => family switch
-    {
-        ClientFamily.KafkaJs => "Pass partitionsConsumedConcurrently: 50, or its number of partitions, to run()",
-        ClientFamily.Java => "Call commitSync() once per poll(), or use commitAsync()",
-        ClientFamily.Unknown =>
-            "Commit all partitions in one request. With KafkaJS, pass partitionsConsumedConcurrently: 50 to run()",
-        _ => "Commit all partitions in one request, or commit asynchronously",
-    };
 }
