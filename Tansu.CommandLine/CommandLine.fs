@@ -4,7 +4,6 @@ open System
 open System.Collections.Generic
 open System.IO
 open System.Text.RegularExpressions
-open Tansu.Codec.Text
 
 /// A command line before the variables are read.
 [<NoComparison; NoEquality>]
@@ -322,11 +321,7 @@ type CommandLine private () =
             if file.Exists && file.Length > 4L * int64 DotEnv.MaxCharacters then
                 Refuse($"tansu: {path} is too large ({file.Length} bytes)", 1)
             else
-                let text =
-                    if file.Exists then
-                        TextFiles.Decode(File.ReadAllBytes path)
-                    else
-                        ""
+                let text = if file.Exists then File.ReadAllText path else ""
 
                 let variable =
                     Func<string, string | null>(fun name -> Environment.GetEnvironmentVariable name)

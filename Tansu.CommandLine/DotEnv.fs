@@ -2,6 +2,7 @@ namespace Tansu.CommandLine
 
 open System
 open System.Text
+open Tansu.Codec.Text
 
 /// Reads a `.env` file. Each line is `NAME=value`, with an optional `export` before it and optional quotes around the
 /// value. Comments start with `#`.
@@ -38,7 +39,7 @@ module DotEnv =
     /// Returns the variables of the file, or an error with the line. A later line replaces an earlier one.
     let parse (text: string) : Result<Map<string, string>, string> =
         let line (variables: Map<string, string>) (number: int, raw: string) =
-            let trimmed = raw.TrimStart('\uFEFF').Trim()
+            let trimmed = raw.Trim()
 
             let entry =
                 if
@@ -58,13 +59,16 @@ module DotEnv =
                 let value = valueOf (entry.Substring(equals + 1).Trim())
 
                 // A wrong guess of the encoding would name another store, or be another password.
-                if value.Contains '\uFFFD' then
-                    Error
-                        $".env line {number}: the value of {name} is not UTF-8, but perhaps Latin-1: save the file as UTF-8"
-                else
+                if TextFiles.IsExact value then
                     Ok(variables |> Map.add name value)
-            else
+                else
+                    Error $".env line {number}: the value of {name} {TextFiles.Inexact}"
+            elif entry[0] = '\uFEFF' then
+                Error $".env line {number}: remove the byte-order mark, which only the first line may have"
+            elif TextFiles.IsExact entry then
                 Error $".env line {number}: expected NAME=value"
+            else
+                Error $".env line {number} {TextFiles.Inexact}"
 
         if text.Length > MaxCharacters then
             Error $".env has {text.Length} characters; at most {MaxCharacters} are allowed"

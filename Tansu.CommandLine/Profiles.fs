@@ -4,7 +4,6 @@ open System.Collections.Generic
 open System.IO
 open System.Text.RegularExpressions
 open Tansu.Codec.Platform
-open Tansu.Codec.Text
 
 /// The saved connections of a user. Each is a file in the form of `.env`, and may have passwords. Members throw an
 /// `IOException` that says what to do, or an `UnauthorizedAccessException`.
@@ -55,7 +54,7 @@ type Profiles(folder: string) =
     /// The profile of commands that name no cluster, or `NoProfile`.
     member _.Current: string =
         if File.Exists marker then
-            TextFiles.Decode(File.ReadAllBytes marker).Trim()
+            File.ReadAllText(marker).Trim()
         else
             Profiles.NoProfile
 
@@ -65,7 +64,7 @@ type Profiles(folder: string) =
         let known = Variables.ofCluster () @ Variables.ofRegistry ()
         let isShared = PrivateFiles.MayOthersRead path
 
-        match DotEnv.parse (TextFiles.Decode(File.ReadAllBytes path)) with
+        match DotEnv.parse (File.ReadAllText path) with
         | Error line -> fail (path + line.Substring ".env".Length)
         | Ok variables ->
             for variable in variables.Keys do

@@ -74,7 +74,7 @@ internal sealed class TokenKeySource(Uri url, ILogger log, TimeProvider timeProv
         try
         {
             var document = await (url.IsFile ? ReadFileAsync() : DownloadAsync()).ConfigureAwait(false);
-            _keys = new TokenKeys(Encoding.UTF8.GetBytes(TextFiles.Decode(document)));
+            _keys = new TokenKeys(Encoding.UTF8.GetBytes(TextFiles.Exact(TextFiles.Decode(document))));
         }
         catch (Exception failure) when (
             failure is IOException or UnauthorizedAccessException or JsonException or FormatException)

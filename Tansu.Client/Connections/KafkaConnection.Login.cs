@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using System.Text;
 using Tansu.Codec;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Network;
@@ -53,8 +54,8 @@ internal sealed partial class KafkaConnection
         }
     }
 
-    private static async Task<KafkaConnection> ConnectAsync(
-        BrokerAddress address, ClientOptions options, SaslLogin? login, CancellationToken cancellationToken)
+    private static async Task<KafkaConnection> DialAsync(
+        BrokerAddress address, ClientOptions options, CancellationToken cancellationToken)
     {
         var connection = new KafkaConnection(address, options);
         using var deadline = new CancellationTokenSource(options.ConnectTimeout, options.TimeProvider);
@@ -71,7 +72,7 @@ internal sealed partial class KafkaConnection
             connection._receiving = connection.ReceiveAllAsync();
             connection.Served = new ServedVersions(await connection.AskVersionsAsync(either.Token));
             connection._answersToVersions = connection._answers;
-            if (login is not null)
+            if (options.Login is { } login)
             {
                 connection._login = login;
                 await connection.LogInAsync(login, either.Token);
@@ -219,6 +220,9 @@ internal sealed partial class KafkaConnection
 
         var others = offered.Where(mechanism => mechanism != login.Mechanism).ToArray();
         var hint = others.Length == 0 ? "" : $"; the user may have credentials only for {string.Join(", ", others)}";
+        hint += Ascii.IsValid(login.User + login.Password)
+            ? ""
+            : "; if Java logs in with the same properties file, convert a copy with iconv -f latin1 -t utf-8";
         return new KafkaError(answer.ErrorCode, $"wrong user or password{given}{hint}");
     }
 

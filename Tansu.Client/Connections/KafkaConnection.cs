@@ -65,25 +65,7 @@ internal sealed partial class KafkaConnection : IAsyncDisposable
             return local;
         }
 
-        var login = options.Login?.Preferred;
-        try
-        {
-            return await ConnectAsync(address, options, login, cancellationToken);
-        }
-        catch (KafkaClientException refused) when (refused.Code == ErrorCode.SaslAuthenticationFailed && login?.AsJavaReads is not null)
-        {
-            try
-            {
-                var connection = await ConnectAsync(address, options, login.AsJavaReads, cancellationToken);
-                options.Login!.Preferred = login.AsJavaReads;
-                return connection;
-            }
-            catch (KafkaClientException again) when (again.Code == ErrorCode.SaslAuthenticationFailed)
-            {
-                // Name the user as the file shows it.
-                throw refused.Again();
-            }
-        }
+        return await DialAsync(address, options, cancellationToken);
     }
 
     /// <summary>Returns the highest version of a request that both sides have.</summary>

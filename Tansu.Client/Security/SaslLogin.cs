@@ -24,8 +24,6 @@ internal sealed class SaslLogin
     /// <summary>The mechanisms that the client knows.</summary>
     public const string Mechanisms = $"{Plain}, {Scram256}, {Scram512}, {MskIam} or {OAuthBearer}";
 
-    private volatile SaslLogin? _preferred;
-
     /// <summary>The mechanism, by its name in SASL.</summary>
     public required string Mechanism { get; init; }
 
@@ -45,19 +43,6 @@ internal sealed class SaslLogin
 
     /// <summary>Makes the message of AWS_MSK_IAM for a broker's host; null for other mechanisms.</summary>
     public Func<string, CancellationToken, Task<byte[]>>? SignAsync { get; init; }
-
-    /// <summary>
-    /// The same login with the letters that Java reads from a file in UTF-8; null if they are the same. Kafka's clients
-    /// send these, and brokers may have them from a file too.
-    /// </summary>
-    public SaslLogin? AsJavaReads { get; init; }
-
-    /// <summary>The login to try first: the one that a broker has accepted.</summary>
-    public SaslLogin Preferred
-    {
-        get => _preferred ?? this;
-        set => _preferred = value;
-    }
 
     /// <summary>The user, for messages.</summary>
     public string UserInWords =>

@@ -1,4 +1,5 @@
 using Tansu.Client;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Tool.Connecting;
 using static Tansu.Codec.Platform.KafkaImagePaths;
@@ -54,7 +55,7 @@ internal sealed class KafkaSettings
     {
         try
         {
-            return parse(JavaProperties.Decode(CertificateFiles.Read(setting, path)));
+            return parse(TextFiles.Decode(CertificateFiles.Read(setting, path)));
         }
         catch (KafkaClientException failure)
         {

@@ -1,5 +1,6 @@
 using Tansu.Broker.Login;
 using Tansu.Codec.Platform;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Tool.Connecting;
 using Tansu.Tool.KafkaTools;
@@ -138,7 +139,9 @@ internal sealed class SaslImport(KafkaSettings settings, ListenerSpec[] listener
             path = settings.BitnamiFile(BitnamiJaas) ?? (ClientUsers() is null ? path : null);
         }
 
-        return (path is null || !isNeeded ? [] : KafkaSettings.ReadFile(source, path, JaasEntry.ParseFile))
+        return (path is null || !isNeeded
+                ? []
+                : KafkaSettings.ReadFile(source, path, static text => JaasEntry.ParseFile(TextFiles.Exact(text))))
             .ToLookup(static one => one.Section, static one => one.Entry, StringComparer.OrdinalIgnoreCase);
     }
 

@@ -1,3 +1,4 @@
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 using Tansu.Host.Network;
 using static Tansu.Codec.Platform.KafkaImagePaths;
@@ -102,7 +103,7 @@ internal sealed class TlsImport(KafkaSettings settings, ListenerSpec[] listeners
     {
         var password = settings.UseShared(listeners, $"ssl.{owner}.password");
         return settings.Use($"ssl.{owner}.credentials") is { } file
-            ? KafkaSettings.ReadFile(file.Name, Path.Combine(Secrets, file.Value), static text => text.Trim())
+            ? KafkaSettings.ReadFile(file.Name, Path.Combine(Secrets, file.Value), TextFiles.Exact).Trim()
             : password?.Value;
     }
 }

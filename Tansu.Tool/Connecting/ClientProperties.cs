@@ -138,8 +138,7 @@ internal sealed class ClientProperties
     }
 
     /// <summary>Returns the login.</summary>
-    /// <param name="asJavaReads">The login with the letters that Java reads; null if it cannot differ.</param>
-    public SaslLogin Login(SaslLogin? asJavaReads)
+    public SaslLogin Login()
     {
         var mechanism = this["sasl.mechanism"]?.ToUpperInvariant()
             ?? throw Refuse(
@@ -179,7 +178,6 @@ internal sealed class ClientProperties
             User = Option("username"),
             Password = Option("password"),
             IsDelegationToken = entry.Options.GetValueOrDefault("tokenauth")?.Equals("true", StringComparison.OrdinalIgnoreCase) ?? false,
-            AsJavaReads = asJavaReads,
         };
     }
 

@@ -1,5 +1,5 @@
-using System.Text;
 using Tansu.Client;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 
 namespace Tansu.Tool.Connecting;
@@ -43,8 +43,7 @@ internal sealed class ClientProtection
         var scheme = asked.Protocol;
         var file = asked.PropertiesFile ?? "client properties";
         var bytes = asked.PropertiesFile is null ? [] : CertificateFiles.Read("--command-config", file);
-        var text = JavaProperties.Decode(bytes);
-        var properties = new ClientProperties(file, text, overrides);
+        var properties = new ClientProperties(file, TextFiles.Decode(bytes), overrides);
         var protocol = properties.Protocol ?? scheme ?? Plaintext;
         if (scheme is not null && scheme != protocol)
         {
@@ -56,26 +55,11 @@ internal sealed class ClientProtection
         return new ClientProtection
         {
             Tls = HasTls(protocol) ? properties.Tls() : null,
-            Login = HasLogin(protocol) ? properties.Login(LoginAsJavaReads(file, bytes, text, overrides)) : null,
+            Login = HasLogin(protocol) ? properties.Login() : null,
             ClientId = properties["client.id"],
             BootstrapServers = properties.BootstrapServers,
             Properties = properties,
         };
-    }
-
-    private static SaslLogin? LoginAsJavaReads(
-        string file, byte[] bytes, string text, KeyValuePair<string, string>[] overrides)
-    {
-        var javas = Encoding.Latin1.GetString(bytes);
-        try
-        {
-            return javas == text ? null : new ClientProperties(file, javas, overrides).Login(asJavaReads: null);
-        }
-        catch (KafkaClientException)
-        {
-            // Java cannot read this encoding, such as UTF-16.
-            return null;
-        }
     }
 
     private static ClientProtection OfVariables(ClientSecurity asked, Func<string, string?> askPassword)

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text;
-using System.Text.Unicode;
 using Tansu.Codec.Text;
 
 namespace Tansu.Tool.Connecting;
@@ -10,20 +9,12 @@ internal static class JavaProperties
 {
     private static readonly char[] Blanks = [' ', '\t', '\f'];
 
-    /// <summary>
-    /// Decodes a file: UTF-8 or UTF-16 as editors save it, otherwise ISO 8859-1. Java always reads the last one.
-    /// </summary>
-    public static string Decode(byte[] bytes) =>
-        WideText.EncodingOf(bytes) is not null || bytes.AsSpan().StartsWith(Encoding.UTF8.Preamble) || Utf8.IsValid(bytes)
-            ? TextFiles.Decode(bytes)
-            : Encoding.Latin1.GetString(bytes);
-
     /// <summary>Returns the properties. Of several with one name the last counts.</summary>
-    /// <exception cref="FormatException">An escape such as \u00e4 is incomplete.</exception>
+    /// <exception cref="FormatException">A property is badly encoded, or has an incomplete escape.</exception>
     public static Dictionary<string, string> Parse(string text)
     {
         var properties = new Dictionary<string, string>(StringComparer.Ordinal);
-        foreach (var line in LogicalLines(text))
+        foreach (var line in LogicalLines(text).Select(TextFiles.Exact))
         {
             var end = EndOfName(line);
             var value = line.AsSpan(end).TrimStart(Blanks);

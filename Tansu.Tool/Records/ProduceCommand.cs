@@ -166,7 +166,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     // Returns false if it was stopped before the end.
     private async Task<bool> SendLinesAsync(RecordProducer producer, CancellationToken cancellationToken)
     {
-        var lines = new LineReader(new TextInput(input, task.IsRaw, _report.Note), MaxRecordBytes);
+        var lines = new LineReader(input, task.IsRaw, _report.Note, MaxRecordBytes);
         var parser = new RecordLines(task, _report.Note, Encoders.Keys, Encoders.Values);
         var record = new ParsedRecord();
         while (true)

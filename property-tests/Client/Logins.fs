@@ -158,19 +158,15 @@ let private again =
         })
 
 let private javasLetters =
-    testCaseTask "a password with the letters that Java reads from a file is accepted too" (fun () ->
+    testCaseTask "a rejected password is sent once, and the error explains Java's encoding" (fun () ->
         task {
+            let sent = Collections.Concurrent.ConcurrentQueue<string>()
+
             let served (request: Request) =
                 if request.ApiKey = ApiKeys.SaslAuthenticate then
-                    let given = text (read<SaslAuthenticateRequest> request).AuthBytes
+                    sent.Enqueue(text (read<SaslAuthenticateRequest> request).AuthBytes)
 
-                    SaslAuthenticateResponse(
-                        ErrorCode =
-                            if given = "\000bob\000Ã¤" then
-                                ErrorCode.None
-                            else
-                                ErrorCode.SaslAuthenticationFailed
-                    )
+                    SaslAuthenticateResponse(ErrorCode = ErrorCode.SaslAuthenticationFailed)
                     |> answer request
                 else
                     withLogin 0L noTopics request
@@ -182,8 +178,9 @@ let private javasLetters =
                     "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=PlainLoginModule required username=\"bob\" password=\"ä\";"
                 )
 
-            let! _ = succeed broker.Bootstrap [ "topic"; "list"; "--command-config"; file.Path ]
-            ()
+            let! said = fail broker.Bootstrap [ "topic"; "list"; "--command-config"; file.Path ]
+            Expect.sequenceEqual sent [ "\000bob\000ä" ] "logins"
+            Expect.stringContains said "iconv -f latin1 -t utf-8" "the remedy"
         })
 
 /// Certificate for a name and a time. Without an issuer it signs itself, and may issue others.

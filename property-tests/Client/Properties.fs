@@ -77,8 +77,7 @@ let private encodings =
         "UTF-8 with a mark", bytes Encoding.UTF8
         "UTF-16", bytes Encoding.Unicode
         "UTF-16, big-endian", bytes Encoding.BigEndianUnicode
-        "UTF-16 without a mark", Encoding.Unicode.GetBytes text
-        "ISO 8859-1", Encoding.Latin1.GetBytes text
+        "escapes, and a comment in ISO 8859-1", Encoding.Latin1.GetBytes("# für\n" + login @"j\u00fcrgen" @"Pa\u00df")
     ]
 
 /// Refused properties, each with the words that the message needs.
@@ -135,10 +134,11 @@ let tests =
                     let login = (protection (settings file.Path)).Login
                     Expect.equal (login.User, login.Password) ("jürgen", "Paß") "letters"
 
-                    if name = "UTF-8" then
-                        Expect.equal login.AsJavaReads.Password "PaÃ\u009f" "Java's letters"
-                    elif name = "ISO 8859-1" then
-                        Expect.isNull login.AsJavaReads "the same"
+            for encoding in [ Encoding.Latin1; Encoding.Unicode; Encoding.BigEndianUnicode ] do
+                testCase $"{encoding.WebName} without a mark is rejected"
+                <| fun () ->
+                    use file = new TextFile(encoding.GetBytes("# a\n" + login "jürgen" "Paß"))
+                    Expect.stringContains (refusal (settings file.Path)) "save it as UTF-8" "the remedy"
         ]
 
         testList "are refused by name" [

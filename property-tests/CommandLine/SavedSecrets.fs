@@ -19,7 +19,7 @@ open Tansu.PropertyTests.CommandLine.Running
 /// Saves a text in every form, each in a file of its own.
 let private saved (scratch: Scratch) (name: string) (text: string) = [
     for encoding in [ Encoding.UTF8; Encoding.Unicode; Encoding.BigEndianUnicode ] do
-        for mark in [ ""; "\uFEFF" ] do
+        for mark in (if encoding = Encoding.UTF8 then [ ""; "\uFEFF" ] else [ "\uFEFF" ]) do
             for lineEnd in [ "\n"; "\r\n" ] do
                 let path =
                     $"{scratch.Path}/{name}-{encoding.WebName}-{mark.Length}-{lineEnd.Length}"
@@ -82,10 +82,12 @@ let private unclear =
     <| fun () ->
         use scratch = new Scratch()
         let path = $"{scratch.Path}/text"
-        File.WriteAllBytes(path, Encoding.Latin1.GetBytes "für")
 
-        Expect.throwsC (fun () -> CertificateFiles.ReadText("the schema", path) |> ignore) (fun refusal ->
-            Expect.stringContains refusal.Message "Windows-1252" "the reason")
+        for bytes in [ Encoding.Latin1.GetBytes "für"; "a\000b\000"B; [| 0xFFuy; 0xFEuy; 97uy; 0uy; 98uy |] ] do
+            File.WriteAllBytes(path, bytes)
+
+            Expect.throwsC (fun () -> CertificateFiles.ReadText("the schema", path) |> ignore) (fun refusal ->
+                Expect.stringContains refusal.Message TextFiles.Inexact "the reason")
 
         use endless = new MemoryStream(Array.create 100_000 97uy)
         Expect.throwsT<IOException> (fun () -> TextFiles.FirstLine endless |> ignore) "too long"
@@ -95,7 +97,7 @@ let private passwords =
         task {
             use scratch = new Scratch()
             let wide, narrow = $"{scratch.Path}/wide", $"{scratch.Path}/narrow"
-            File.WriteAllBytes(wide, Encoding.Unicode.GetBytes "Paß\r\n")
+            File.WriteAllBytes(wide, Encoding.Unicode.GetBytes "\uFEFFPaß\r\n")
             File.WriteAllBytes(narrow, Encoding.Latin1.GetBytes "Paß\r\n")
 
             let startWith file =

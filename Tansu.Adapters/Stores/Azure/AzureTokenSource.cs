@@ -1,5 +1,3 @@
-using Tansu.Codec.Text;
-
 namespace Tansu.Adapters.Stores;
 
 /// <summary>Finds the source of tokens for a storage account.</summary>
@@ -57,7 +55,7 @@ internal static class AzureTokenSource
             {
                 // Read the file each time, because its token is replaced before it expires.
                 fields["client_assertion_type"] = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
-                fields["client_assertion"] = TextFiles.Decode(File.ReadAllBytes(file)).Trim();
+                fields["client_assertion"] = File.ReadAllText(file).Trim();
             }
             else
             {

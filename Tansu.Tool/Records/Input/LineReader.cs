@@ -1,3 +1,8 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using System.Text;
+using Tansu.Codec.Text;
+
 namespace Tansu.Tool.Records;
 
 /// <summary>
@@ -5,11 +10,18 @@ namespace Tansu.Tool.Records;
 /// next fill.
 /// </summary>
 /// <param name="input">The stream.</param>
+/// <param name="isRaw">Whether a byte-order mark is data. Otherwise, the text after it is converted to UTF-8.</param>
+/// <param name="onNotice">Gets a line about the conversion.</param>
 /// <param name="maxLineBytes">The longest line, in bytes.</param>
-internal sealed class LineReader(TextInput input, int maxLineBytes)
+internal sealed class LineReader(Stream input, bool isRaw, Action<string> onNotice, int maxLineBytes)
 {
+    /// <summary>The words for an input that contradicts its byte-order mark, to follow its name.</summary>
+    public const string Undecodable =
+        "is invalid in the encoding that its byte-order mark specifies: save it as UTF-8, or keep the bytes with --raw";
+
     private const int FirstBytes = 256 * 1024;
 
+    private Stream? _input = isRaw ? input : null;
     private byte[] _buffer = new byte[FirstBytes];
     private int _start;
     private int _searched;
@@ -46,9 +58,15 @@ internal sealed class LineReader(TextInput input, int maxLineBytes)
     }
 
     /// <summary>Reads more of the stream.</summary>
-    /// <exception cref="InvalidDataException">A line is too long.</exception>
+    /// <exception cref="InvalidDataException">A line is too long, or cannot be converted.</exception>
     public async ValueTask FillAsync(CancellationToken cancellationToken)
     {
+        if (_input is null)
+        {
+            _input = await BeginAsync(cancellationToken);
+            return;
+        }
+
         var left = _end - _start;
         if (_start > 0)
         {
@@ -68,8 +86,44 @@ internal sealed class LineReader(TextInput input, int maxLineBytes)
             Array.Resize(ref _buffer, _buffer.Length * 2);
         }
 
-        var read = await input.ReadAsync(_buffer.AsMemory(_end), cancellationToken);
-        _end += read;
-        _hasEnded = read == 0;
+        try
+        {
+            var read = await _input.ReadAsync(_buffer.AsMemory(_end), cancellationToken);
+            _end += read;
+            _hasEnded = read == 0;
+        }
+        catch (DecoderFallbackException invalid)
+        {
+            throw new InvalidDataException($"this or a later line {Undecodable}", invalid);
+        }
+    }
+
+    /// <summary>Reads past the byte-order mark, if there is one. Returns the stream for further reads.</summary>
+    private async ValueTask<Stream> BeginAsync(CancellationToken cancellationToken)
+    {
+        var pipe = PipeReader.Create(input);
+        var start = await pipe.ReadAsync(cancellationToken);
+        Encoding? marked = null;
+
+        // Wait for a whole mark only after its first byte, so that a short line from a terminal is sent at once.
+        if (start.Buffer.FirstSpan is [>= 0xEF, ..])
+        {
+            pipe.AdvanceTo(start.Buffer.Start);
+            start = await pipe.ReadAtLeastAsync(sizeof(int), cancellationToken);
+            marked = TextFiles.MarkedEncoding(start.Buffer.ToArray());
+        }
+
+        var rest = start.Buffer.Slice(marked?.Preamble.Length ?? 0);
+        if (marked is null or UTF8Encoding)
+        {
+            rest.CopyTo(_buffer);
+            _end = (int)rest.Length;
+            _hasEnded = start.IsCompleted;
+            return input;
+        }
+
+        onNotice($"the input is {marked.WebName.ToUpperInvariant()}, and is written as UTF-8; --raw keeps the bytes");
+        pipe.AdvanceTo(rest.Start);
+        return Encoding.CreateTranscodingStream(pipe.AsStream(), marked, Encoding.UTF8);
     }
 }

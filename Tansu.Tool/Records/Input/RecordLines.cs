@@ -44,8 +44,6 @@ internal sealed class RecordLines
         }
     }
 
-    private static ReadOnlySpan<byte> Mark => "\uFEFF"u8;
-
     private static ReadOnlySpan<byte> Blanks => " \t"u8;
 
     /// <summary>Reads a line.</summary>
@@ -55,7 +53,7 @@ internal sealed class RecordLines
     /// <exception cref="FormatException">The line is malformed; the message gives the reason.</exception>
     public bool Read(ReadOnlyMemory<byte> line, ParsedRecord record)
     {
-        line = _isRaw ? line : Stripped(line);
+        line = _isRaw ? line : line.TrimEnd((byte)'\r');
         var isJson = _json is not null || (_values is not null && _null is not []);
         if (isJson ? line.Span.TrimStart(Blanks).IsEmpty : line.IsEmpty && _separator is not null && !_isRaw)
         {
@@ -108,10 +106,6 @@ internal sealed class RecordLines
         }
     }
 
-    // Files that were joined have a byte-order mark each, so any line may begin with one.
-    private static ReadOnlyMemory<byte> Stripped(ReadOnlyMemory<byte> line) =>
-        (line.Span.StartsWith(Mark) ? line[Mark.Length..] : line).TrimEnd((byte)'\r');
-
     // Only JSON is refused: a value may be any bytes, and many encodings look like Latin-1.
     private void CheckText(ReadOnlySpan<byte> line)
     {
@@ -124,6 +118,10 @@ internal sealed class RecordLines
         else if (line.Contains((byte)0))
         {
             _onNotice("NUL bytes, possibly UTF-16 (iconv -f utf-16le -t utf-8 converts that)");
+        }
+        else if (line.StartsWith(Encoding.UTF8.Preamble))
+        {
+            _onNotice("a byte-order mark after the start of the input is data, so produce joined files one by one");
         }
         else if (line.Contains((byte)'\r'))
         {

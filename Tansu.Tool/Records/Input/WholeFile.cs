@@ -1,3 +1,5 @@
+using System.Text;
+using Tansu.Codec.Text;
 using Tansu.CommandLine;
 
 namespace Tansu.Tool.Records;
@@ -6,13 +8,12 @@ namespace Tansu.Tool.Records;
 internal static class WholeFile
 {
     /// <summary>Reads the file, or standard input for `-`. Only JSON for a schema is converted to UTF-8.</summary>
-    /// <exception cref="IOException">The file is unreadable or too large.</exception>
+    /// <exception cref="IOException">The file is unreadable, too large, or cannot be converted.</exception>
     public static async Task<ReadOnlyMemory<byte>> ReadAsync(
         ProduceTask task, Stream standardInput, CancellationToken cancellationToken)
     {
         await using var file = task.WholeFile == "-" ? null : Open(task.WholeFile!);
-        var isText = task.ValueSubject is not null && !task.IsRaw;
-        var input = new TextInput(file ?? standardInput, isRaw: !isText, static _ => { });
+        var input = file ?? standardInput;
         using var content = new MemoryStream();
         var buffer = new byte[64 * 1024];
 
@@ -29,8 +30,16 @@ internal static class WholeFile
         }
 
         var bytes = content.GetBuffer().AsMemory(0, (int)content.Length);
-        var mark = "\uFEFF"u8;
-        return isText && bytes.Span.StartsWith(mark) ? bytes[mark.Length..] : bytes;
+        try
+        {
+            return task.ValueSubject is not null && !task.IsRaw && TextFiles.MarkedEncoding(bytes.Span) is { } marked
+                ? Encoding.Convert(marked, Encoding.UTF8, bytes[marked.Preamble.Length..].ToArray())
+                : bytes;
+        }
+        catch (DecoderFallbackException invalid)
+        {
+            throw new IOException($"{NameOf(task)} {LineReader.Undecodable}", invalid);
+        }
     }
 
     /// <summary>The file's name for messages; null if the task reads lines.</summary>

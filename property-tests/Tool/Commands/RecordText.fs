@@ -261,7 +261,7 @@ let private lines (chunk: int) (bytes: byte array) =
                 base.ReadAsync(buffer.Slice(0, min chunk buffer.Length), cancellationToken)
     }
 
-    let reader = LineReader(TextInput(input, false, ignore), 1000)
+    let reader = LineReader(input, false, ignore, 1000)
 
     [
         while not reader.IsAtEnd do

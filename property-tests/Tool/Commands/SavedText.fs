@@ -15,8 +15,8 @@ let private utf8 (text: string) = Encoding.UTF8.GetBytes text
 
 /// Saves lines in every form. Returns the name and the bytes of each.
 let private forms (lines: string list) = [
-    for encoding in [ Encoding.UTF8; Encoding.Unicode; Encoding.BigEndianUnicode ] do
-        for mark in [ ""; "\uFEFF" ] do
+    for encoding in [ Encoding.UTF8; Encoding.Unicode; Encoding.BigEndianUnicode; Encoding.UTF32 ] do
+        for mark in (if encoding = Encoding.UTF8 then [ ""; "\uFEFF" ] else [ "\uFEFF" ]) do
             for lineEnd in [ "\n"; "\r\n" ] do
                 for lastEnds in [ 0; 1; 3 ] do
                     $"{encoding.WebName}, mark {mark.Length}, line end {lineEnd.Length}, at the end {lastEnds}",
@@ -39,7 +39,7 @@ let private readBy (show: ParsedRecord -> 'shown) chunk flags (bytes: byte array
     let told = ResizeArray<string>()
     let tell = Action<string>(fun notice -> told.Add notice)
     let records = ResizeArray()
-    let lines = LineReader(TextInput(input, asked.IsRaw, tell), 1000)
+    let lines = LineReader(input, asked.IsRaw, tell, 1000)
     let parser = RecordLines(asked, tell)
     let record = ParsedRecord()
     let mutable line = ReadOnlyMemory<byte>()
@@ -82,7 +82,9 @@ let private doubtful = [
     "an empty line", [], "a\n\n"B, [ "a"B; [||] ], "empty lines"
     "a carriage return alone", [], "a\rb"B, [ "a\rb"B ], "does not end a line"
     "another separator", [ "--key-separator"; @"\t" ], "a  b"B, [ "a  b"B ], "without a key"
-    "UTF-16 that is cut off", [], "a\000b\000c"B, [ utf8 "ab\uFFFD" ], "invalid characters"
+    "UTF-16 without a mark", [], "a\000b\000"B, [ "a\000b\000"B ], "possibly UTF-16"
+    "a mark in a later line", [], utf8 "\uFEFFa\n\uFEFFb", [ "a"B; utf8 "\uFEFFb" ], "joined files"
+    "Latin-1 after a mark", [], [| yield! utf8 "\uFEFF"; 0xE4uy |], [ [| 0xE4uy |] ], "Latin-1"
     "a mark with --raw", [ "--raw" ], utf8 "\uFEFFa\r\n\n", [ utf8 "\uFEFFa\r"; [||] ], ""
     "UTF-16 with --raw", [ "--raw" ], "a\000b\000"B, [ "a\000b\000"B ], ""
 ]
@@ -123,7 +125,7 @@ let tests =
                     for chunk in [ 1; 3; 1000 ] do
                         let records, told = readBy keyAndValue chunk flags bytes
                         Expect.equal records [ Some(utf8 "jörg"), Some(utf8 "a 😀"); Some "b"B, None ] form
-                        expectTold told (if form.StartsWith "utf-8" then "" else "UTF-16")
+                        expectTold told (if form.StartsWith "utf-8" then "" else "is written as UTF-8")
 
         for name, flags, bytes, values, expected in doubtful do
             testCase $"is not misread without a word: {name}"
@@ -131,6 +133,23 @@ let tests =
                 let records, told = readBy keyAndValue 1000 flags bytes
                 Expect.equal records [ for value in values -> None, Some value ] "records"
                 expectTold told expected
+
+        testCase "keeps all bytes unless it begins with a mark"
+        <| fun () ->
+            let starts = [ [| 0xEFuy; 0xBBuy |]; [| 0uy; 0uy; 0xFEuy; 0xFFuy |] ]
+
+            for start in starts @ [ for first in 14uy .. 255uy -> [| first |] ] do
+                for bytes in [ start; Array.append start [| 14uy .. 255uy |] ] do
+                    for chunk in [ 1; 3; 1000 ] do
+                        Expect.equal (fst (readBy keyAndValue chunk [] bytes)) [ None, Some bytes ] "the record"
+
+        testCase "is rejected if it contradicts its mark"
+        <| fun () ->
+            for invalid in [ [| 97uy |]; [| 0uy; 0xD8uy; 97uy; 0uy |] ] do
+                let bytes = Array.append (Encoding.Unicode.GetBytes "\uFEFFa") invalid
+
+                Expect.throwsC (fun () -> readBy keyAndValue 1000 [] bytes |> ignore) (fun failure ->
+                    Expect.stringContains failure.Message LineReader.Undecodable "the reason")
 
         testCase "is not misread without a word: an object without a value"
         <| fun () ->
@@ -159,5 +178,10 @@ let tests =
             let refusal =
                 withDotEnv (Encoding.Latin1.GetBytes "# für\nSTORAGE_ENGINE=file://./büro")
 
-            Expect.stringContains refusal ".env line 2: the value of STORAGE_ENGINE is not UTF-8" "the line"
+            Expect.stringContains refusal ".env line 2: the value of STORAGE_ENGINE is neither UTF-8" "the line"
+
+        testCase "is rejected as .env with the cause if a mark is missing or misplaced"
+        <| fun () ->
+            for bytes in [ Encoding.Unicode.GetBytes "# a\nSAVED_A=b"; utf8 "\uFEFFSAVED_A=a\n\uFEFFSAVED_B=b" ] do
+                Expect.isMatch (withDotEnv bytes) "line 2.*byte-order mark" "the cause"
     ]

@@ -279,13 +279,13 @@ let private withTokens (asked: ResizeArray<string>) (answer: unit -> HttpRespons
                 return answer ()
         })
 
-/// Opens a store with an identity instead of a key. `variables` gets the path of a token file, in UTF-16 without a
+/// Opens a store with an identity instead of a key. `variables` gets the path of a token file, in UTF-16 with a
 /// byte-order mark.
 let private identity name (variables: string -> (string * string) list) (answer: string) (expected: string list) =
     withDirectory name (fun directory ->
         task {
             let file = Path.Combine(directory, "token")
-            File.WriteAllBytes(file, Text.Encoding.Unicode.GetBytes "from-kubernetes\r\n")
+            File.WriteAllBytes(file, Text.Encoding.Unicode.GetBytes "\uFEFFfrom-kubernetes\r\n")
             let asked = ResizeArray<string>()
 
             use! store =
