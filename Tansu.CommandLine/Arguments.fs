@@ -19,30 +19,25 @@ let ofBroker (arguments: string array) =
         | Known(flag, value) :: rest -> next (values.Add(flag, value)) rest
         | Other "--help" :: _ -> None
         | Other word :: _ -> refuse $"unrecognized argument: '{word}'"
-        | Lacking line :: _ -> refuse line
+        | Lacking(line, _) :: _ -> refuse line
 
-    next Map.empty (split find (fun _ value -> value = "--help" || (find value).IsSome) arguments)
+    next Map.empty (split find (fun value -> value = "--help" || (find value).IsSome) arguments)
 
 /// Finds a flag that a command may accept without listing it (`Habits.asArgument`, `Habits.withoutNeedless`).
 let private unlisted (word: string) =
-    // No released script has a flag as the value of these, so they count as newer than all others.
-    let naming flag =
-        Some { describe flag "name" "" with Since = Version(Int32.MaxValue, 0) }
-
     match word with
     | "--topic"
-    | "-t" -> naming "--topic"
+    | "-t" -> Some(describe "--topic" "name" "")
     | "--group"
-    | "-g" -> naming "--group"
+    | "-g" -> Some(describe "--group" "name" "")
     | "--execute"
     | "--dry-run" -> Some(describe word "" "")
     | _ -> None
 
-/// Whether a word is a flag of any command, and so shows that a value was forgotten. A newer flag is a value.
-let private isNoValue (flag: ClientFlag) (word: string) =
+/// Whether a word is a flag of any command, and so shows that a value was forgotten.
+let private isFlag (word: string) =
     let hasIt (command: ClientCommand) =
-        command.Flags
-        |> List.exists (fun known -> known.Flag = word && known.Since <= flag.Since)
+        command.Flags |> List.exists (fun known -> known.Flag = word)
 
     word.StartsWith '-'
     && (List.contains word [ "-b"; "-g"; "-t" ] || List.exists hasIt ClientCommands.all)
@@ -85,11 +80,11 @@ let ofCommand (command: ClientCommand) (arguments: string array) =
         |> Option.orElse (unlisted word)
 
     let typed = [
-        for part in split find isNoValue arguments do
+        for part in split find isFlag arguments do
             match part with
             | Known(flag, value) -> Habits.asArgument command (flag, value)
             | Other word -> "", word
-            | Lacking line -> refuse line
+            | Lacking(line, hint) -> refuse (line + hint)
     ]
 
     if List.contains ("", "--help") typed then

@@ -132,9 +132,7 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
     {
         long? lengthMs = await FeaturesAsync(ofAllBrokers: false) is [{ FormatLevel: < HistoryRules.Level }]
             ? 0
-            : (await UnlessRefusedAsync(_operations.RunAsync(new ReadHistoryLength(), cancellationToken)))?.LengthMs
-                // A broker of Tansu 0.2.0 tells the length only with the whole history, which needs an ACL.
-                ?? (await UnlessRefusedAsync(_operations.RunAsync(new DescribeHistory(), cancellationToken)))?.LengthMs;
+            : (await UnlessRefusedAsync(_operations.RunAsync(new ReadHistoryLength(), cancellationToken)))?.LengthMs;
         return lengthMs switch
         {
             null => new(action, $"The broker does not report whether {lost} can be recovered."),

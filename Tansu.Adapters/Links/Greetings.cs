@@ -5,7 +5,6 @@ namespace Tansu.Adapters.Links;
 /// <summary>Encodes and decodes the first messages on a link.</summary>
 internal static class Greetings
 {
-    /// <summary>Names the older dialect first, since version 0.2.0 reads no further than the card.</summary>
     public static byte[] Hello(Dialects dialects, PeerCard card)
     {
         using var writer = new KafkaWriter();
@@ -28,7 +27,7 @@ internal static class Greetings
             reader.ReadString(compact: true),
             reader.ReadInt32(),
             reader.ReadNullableString(compact: true));
-        string[] spoken = [older, reader.Remaining > 0 ? reader.ReadString(compact: true) : older];
+        string[] spoken = [older, reader.ReadString(compact: true)];
         return spoken.Contains(dialects.Own) ? card
             : spoken.Contains(dialects.Released) ? card with { IsOlder = true }
             : null;

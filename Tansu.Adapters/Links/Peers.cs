@@ -249,7 +249,7 @@ public sealed class Peers : IDisposable
                 return;
             }
 
-            // Each side confirms the greeting. An older broker does so with its list of peers.
+            // Each side confirms the greeting.
             peer.Send(MessageKind.Others);
             while (await peer.ReceiveAsync() is { } message && !(isLeaving = message.Kind == MessageKind.Goodbye))
             {

@@ -61,7 +61,6 @@ internal sealed class HistoryWork(
     public async Task<PastOffsetReport[]> ReadOffsetsAsync(ReadPastOffsets read) =>
     [
         .. from one in await History.OffsetsAsync(read.Group, read.MomentMs, job.Ending.Token)
-           where read.WithShares || !one.IsShare
            select new PastOffsetReport(one.Topic, one.Partition, one.Offset, one.IsSameTopic, one.IsShare),
     ];
 

@@ -41,11 +41,9 @@ internal static class LagWork
         Topic topic, IEnumerable<GroupPosition> positions, IEnumerable<PartitionLag> lags)
     {
         var unknown = Enumerable.Repeat(-1L, topic.PartitionCount);
-        var report = new LagTimesReport(topic.Name, [.. unknown], [.. unknown])
-        {
-            Stalled = [.. lags.Where(static one => one.IsStalled).Select(static one => one.Partition)],
-            Expired = new long[topic.PartitionCount],
-        };
+        int[] stalled = [.. lags.Where(static one => one.IsStalled).Select(static one => one.Partition)];
+        var report = new LagTimesReport(
+            topic.Name, [.. unknown], [.. unknown], stalled, new long[topic.PartitionCount]);
         foreach (var position in positions)
         {
             report.CommitTimesMs[position.Partition] = position.CommitTimeMs;

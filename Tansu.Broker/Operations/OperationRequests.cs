@@ -25,23 +25,21 @@ internal sealed class OperationRequests(
     public async Task<DescribeConfigsResponse?> TryDescribeAsync(
         RequestContext context, DescribeConfigsRequest request)
     {
-        if (request.Resources is not [{ ResourceType: >= FormsOf020.DumpType and <= OperationForm.OperationType } one])
+        if (request.Resources is not [{ ResourceType: OperationForm.OperationType } one])
         {
             return null;
         }
 
-        // The tool of 0.2.0 starts its changes with DescribeConfigs too.
-        var isOld = one.ResourceType != OperationForm.OperationType;
         var (answer, error) = await AnswerAsync(
-            ServiceFor(context, mayStartChange: isOld),
-            () => isOld ? FormsOf020.CallOf(one) : OperationForm.CallOf(one.ResourceName, one.ConfigurationKeys));
+            ServiceFor(context, mayStartChange: false),
+            () => OperationForm.CallOf(one.ResourceName, one.ConfigurationKeys));
         var result = new DescribeConfigsResponse.DescribeConfigsResult
         {
             ErrorCode = error?.Code ?? ErrorCode.None,
             ErrorMessage = error?.Message,
             ResourceType = one.ResourceType,
             ResourceName = one.ResourceName,
-            Configs = answer is null ? [] : isOld ? FormsOf020.ItemsOf(answer) : OperationForm.ItemsOf(answer),
+            Configs = answer is null ? [] : OperationForm.ItemsOf(answer),
         };
         return new() { Results = [result] };
     }

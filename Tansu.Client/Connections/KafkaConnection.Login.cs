@@ -102,7 +102,7 @@ internal sealed partial class KafkaConnection
             {
                 throw new KafkaClientException(
                     $"{address.Text} requires TLS: set security.protocol in --command-config, or use "
-                    + $"{(login is null ? "" : "sasl+")}tls://{address.Text}",
+                    + $"{(options.Login is null ? "" : "sasl+")}tls://{address.Text}",
                     isRetriable: false,
                     lost);
             }

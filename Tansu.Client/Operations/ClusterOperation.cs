@@ -104,8 +104,8 @@ internal sealed record ListDeletedTopics : ClusterOperation<DeletedTopicReport[]
 /// <summary>Lists the offsets that a group had committed at a moment.</summary>
 internal sealed record ReadPastOffsets(string Group, long MomentMs) : ClusterOperation<PastOffsetReport[]>
 {
-    /// <summary>Whether a share group's start offsets count. The tool of 0.2.0 would take them for commits.</summary>
-    public bool WithShares { get; init; }
+    /// <summary>Only brokers of 0.10.0 read this field. Without it, they omit a share group's start offsets.</summary>
+    public bool WithShares { get; } = true;
 
     /// <summary>The moment, which is not before 1970.</summary>
     public long MomentMs { get; } = Math.Max(0, MomentMs);
@@ -154,5 +154,5 @@ internal sealed record CloseConnection(string Id) : ClusterOperation<ConnectionR
     internal override bool Changes => true;
 }
 
-/// <summary>Finds a group's time lag. Only 0.3.0 reads <c>Topics</c>, which it requires.</summary>
-internal sealed record ReadLagTimes(string Group, string[] Topics) : ClusterOperation<LagTimesReport[]>;
+/// <summary>Finds a group's time lag. Brokers of 0.10.0 require <c>Topics</c>, but no broker reads it.</summary>
+internal sealed record ReadLagTimes(string Group, string[]? Topics = null) : ClusterOperation<LagTimesReport[]>;

@@ -15,22 +15,13 @@ internal static class OperationForm
     /// <summary>A string of the protocol has at most 32,767 bytes, and a character takes up to three.</summary>
     private const int ItemCharacters = 10_000;
 
-    /// <summary>Writes a call. Brokers before 0.8.0 accept only one key, so a call is cut only if it must be.</summary>
-    public static Resource ResourceOf(OperationCall call)
+    /// <summary>Writes a call.</summary>
+    public static Resource ResourceOf(OperationCall call) => new()
     {
-        var text = OperationJson.Write(call.Operation);
-        var resource = ResourceOf(OperationType, call.Id.ToString(), text);
-        if (System.Text.Encoding.UTF8.GetByteCount(text) > short.MaxValue)
-        {
-            resource.ConfigurationKeys = [.. text.Chunk(ItemCharacters).Select(static piece => new string(piece))];
-        }
-
-        return resource;
-    }
-
-    /// <summary>Makes a resource with one key.</summary>
-    public static Resource ResourceOf(sbyte type, string name, string key) =>
-        new() { ResourceType = type, ResourceName = name, ConfigurationKeys = [key] };
+        ResourceType = OperationType,
+        ResourceName = call.Id.ToString(),
+        ConfigurationKeys = [.. Pieces(OperationJson.Write(call.Operation))],
+    };
 
     /// <summary>Reads a call.</summary>
     /// <exception cref="FormatException">The name is no id, or the keys are no operation of this version.</exception>
@@ -55,11 +46,14 @@ internal static class OperationForm
         return new(read is DumpPage page ? page with { Text = string.Concat(ValuesOf(items, "text")) } : read, step);
     }
 
-    /// <summary>Cuts JSON or a dump into items. Both have surrogates escaped, so no cut divides a pair.</summary>
-    public static IEnumerable<Item> Cut(string name, string? text) =>
-        (text ?? "").Chunk(ItemCharacters).Select(piece => new Item { Name = name, Value = new string(piece) });
+    /// <summary>Cuts JSON or a dump. Both have surrogates escaped, so no cut divides a pair.</summary>
+    private static IEnumerable<string> Pieces(string text) =>
+        text.Chunk(ItemCharacters).Select(static piece => new string(piece));
+
+    private static IEnumerable<Item> Cut(string name, string? text) =>
+        Pieces(text ?? "").Select(piece => new Item { Name = name, Value = piece });
 
     /// <summary>The values of the items with a name.</summary>
-    public static string[] ValuesOf(Item[] items, string name) =>
+    private static string[] ValuesOf(Item[] items, string name) =>
         [.. items.Where(item => item.Name == name).Select(static item => item.Value).OfType<string>()];
 }

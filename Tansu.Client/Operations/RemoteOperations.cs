@@ -4,7 +4,7 @@ using Resource = Tansu.Codec.Messages.DescribeConfigsRequest.DescribeConfigsReso
 
 namespace Tansu.Client.Operations;
 
-/// <summary>Sends operations to any broker of a cluster, in the form that this broker knows.</summary>
+/// <summary>Sends operations to any broker of a cluster.</summary>
 internal sealed class RemoteOperations(KafkaClient client)
 {
     /// <summary>Asks for the result or the progress of a call.</summary>
@@ -27,13 +27,11 @@ internal sealed class RemoteOperations(KafkaClient client)
                 ReadAudit => new($"the broker keeps no audit trail: {reason}", isRetriable: false),
                 ListTables => new($"the broker does not support tables: {reason}", isRetriable: false),
                 ResetAndRejoin => new(
-                    $"--rejoin needs Tansu 0.8.0 or later, and the broker does not support it: {reason}. "
+                    $"the broker does not support --rejoin: {reason}. "
                         + "Stop the consumers, and run the command without --rejoin",
                     isRetriable: false),
-                RestoreRecords => new(
-                    $"--without-offsets needs Tansu 0.9.0 or later, and the broker does not support it: {reason}",
-                    isRetriable: false),
-                DescribeHistory or SetHistoryLength or ListDeletedTopics or ReadPastOffsets or RestoreTopic =>
+                DescribeHistory or SetHistoryLength or ListDeletedTopics or ReadPastOffsets or RestoreTopic
+                    or RestoreRecords =>
                     new(new KafkaError(ErrorCode.UnsupportedVersion, "the broker does not support point-in-time "
                         + $"recovery: {reason}")),
                 _ => new(new KafkaError(
@@ -74,13 +72,6 @@ internal sealed class RemoteOperations(KafkaClient client)
             : await client.AnyAsync(cancellationToken);
         var resource = OperationForm.ResourceOf(call);
         var result = await DescribeAsync(connection, resource, cancellationToken);
-        if (result.ErrorCode == ErrorCode.InvalidRequest && FormsOf020.ResourceOf(call) is { } older)
-        {
-            result = await DescribeAsync(connection, older, cancellationToken);
-            KafkaError.ThrowIf(result.ErrorCode, result.ErrorMessage);
-            return FormsOf020.AnswerOf(call.Operation, result.Configs);
-        }
-
         if (result.ErrorCode == ErrorCode.ResourceNotFound && call.Operation.Changes)
         {
             await StartAsync(connection, resource, cancellationToken);

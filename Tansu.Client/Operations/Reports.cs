@@ -118,7 +118,7 @@ internal sealed record RestoredTopicReport(
     Dictionary<string, string> Configs,
     string[] Groups)
 {
-    /// <summary>The differences to the source, as sentences. A broker of Tansu 0.2.0 tells none.</summary>
+    /// <summary>The differences to the source, as sentences.</summary>
     public string[] Warnings { get; set; } = [];
 }
 

@@ -51,7 +51,7 @@ internal abstract record SurveyQuestion
     /// <summary>Estimates the monthly cost.</summary>
     public sealed record Cost : SurveyQuestion;
 
-    /// <summary>Finds each topic's last fetch. Only brokers send this, and those of 0.9.0 fail it.</summary>
+    /// <summary>Finds each topic's last fetch. Only brokers send this.</summary>
     public sealed record Fetches : SurveyQuestion;
 
     /// <summary>Collects a support bundle.</summary>

@@ -12,7 +12,6 @@ internal sealed record SurveyReport
 
     public LostBrokerReport[] Lost { get; set; } = [];
 
-    /// <summary>Brokers up to 0.9.0 report none.</summary>
     public RoundTripReport[] RoundTrips { get; set; } = [];
 
     public WarningReport[] Warnings { get; set; } = [];
@@ -54,7 +53,7 @@ internal sealed record ProblemReport(string Kind, string Text, string Cure)
     /// <summary>The brokers that have the problem; none for a problem of the whole cluster.</summary>
     public string[] Brokers { get; set; } = [];
 
-    /// <summary>The start of the problem, in milliseconds since 1970; null from brokers up to 0.3.0.</summary>
+    /// <summary>The start of the problem, in milliseconds since 1970.</summary>
     public long? SinceMs { get; set; }
 
     /// <summary>The cause of a store failure, such as <c>throttled</c>.</summary>
@@ -140,14 +139,9 @@ internal sealed record SupportReport(
 /// <param name="Topic">The topic.</param>
 /// <param name="CommitTimesMs">The moments of the last commits.</param>
 /// <param name="LagsMs">The times for which the first unread records have waited; 0 where all are read.</param>
-internal sealed record LagTimesReport(string Topic, long[] CommitTimesMs, long[] LagsMs)
-{
-    /// <summary>The stalled partitions; null from brokers up to 0.7.0.</summary>
-    public int[]? Stalled { get; set; }
-
-    /// <summary>The records that expired before the members read them; null from brokers up to 0.8.0.</summary>
-    public long[]? Expired { get; set; }
-}
+/// <param name="Stalled">The stalled partitions.</param>
+/// <param name="Expired">The records that expired before the members read them.</param>
+internal sealed record LagTimesReport(string Topic, long[] CommitTimesMs, long[] LagsMs, int[] Stalled, long[] Expired);
 
 /// <summary>The roles and the recent load of one broker, as the console's overview shows them.</summary>
 internal sealed record LoadReport(

@@ -22,7 +22,6 @@ let private partitioner (others: string list) =
     typed "--partitioner" (Kind.make "hash" read)
     <| "The hash of keys: murmur2 (Java), crc32 (librdkafka) or fnv1a (Sarama). [default: murmur2, unless the topic's \
         records contradict it]"
-    |> since "0.9.0"
 
 let private header: Kind<RecordHeaderText> =
     Kind.make "name=value" (fun text ->
@@ -193,7 +192,6 @@ let private selection (countPurpose: string) =
             flag "--where" "condition"
             <| "Only records with such a field: status=FAILED, 'item.count>2', key.id!=7 or header.source=web. Keys \
                 and values are decoded by their schemas. May be repeated, and all must hold."
-            |> since "0.9.0"
 
         let select topics (from: Defaulted<StartPosition>) (until: Given<StartPosition>) : ConsumeTask = {
             Topics = named "topic" (topicNames topics)
@@ -243,12 +241,8 @@ let private consume =
                 topic, %p partition, %o offset, %T timestamp, %h headers, %% percent, \\n \\t \\xNN characters. No \
                 newline is added to a template. [default: the value and a newline]"
         and! json = json
-        and! columns =
-            flag "--fields" "paths" "Print a table of these fields, such as offset,key,status,item.count."
-            |> since "0.9.0"
-        and! csv =
-            switch "--csv" "Print the --fields as CSV, or else each record's position, time, key and value."
-            |> since "0.9.0"
+        and! columns = flag "--fields" "paths" "Print a table of these fields, such as offset,key,status,item.count."
+        and! csv = switch "--csv" "Print the --fields as CSV, or else each record's position, time, key and value."
         and! details =
             switch "--details" "Print each record's position, time, key, headers and value on separate lines."
         and! separator = flag "--key-separator" "text" "Print the key and this text before each value. Alias: -K."
@@ -345,7 +339,6 @@ let private resend =
             <| "Read only these offsets, such as 0:120-499,1:0-7. An interrupted run prints them."
         and! skipRejected =
             switch "--skip-rejected" "List all records that cannot be resent and continue, instead of stopping."
-            |> since "0.9.0"
         and! _ = executeFor "Resend the records. Without this flag the command only shows a preview."
         and! json = Connection.json
         let ranges = disjoint resume.Items

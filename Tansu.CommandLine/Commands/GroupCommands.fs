@@ -39,7 +39,6 @@ let groups = [
         and! lag = switch "--lag" "Also show the total lag of each group. This is the default on a terminal."
         and! unused =
             typed "--unused" duration "Only groups without a member or a commit for this long, such as 1d (Tansu only)."
-            |> since "0.9.0"
         let states, types = words states, words types
 
         match topic.One, unused.One with

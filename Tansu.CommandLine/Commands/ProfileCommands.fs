@@ -43,9 +43,7 @@ let all = [
         and! servers = servers
         and! file = properties
         and! registry = registryOr "none"
-        and! uses =
-            switch "--use" "Also make it the default profile, as `tansu profile use` does."
-            |> since "0.9.0"
+        and! uses = switch "--use" "Also make it the default profile, as `tansu profile use` does."
         and! line = invocation
         let flagged =
             Map [

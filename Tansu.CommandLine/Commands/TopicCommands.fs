@@ -61,7 +61,6 @@ let topics = [
             typed "--unused" duration
             <| "Only topics without a write, a commit or a subscribed group member for this long, such as 30d (Tansu \
                 only). Readers without a group are not seen."
-            |> since "0.9.0"
         exclusive unused deleted
 
         match unused.One with
@@ -79,7 +78,6 @@ let topics = [
         and! added =
             typed "--add-partitions" (positive "count")
             <| "The number of partitions to add to each topic, instead of a new total."
-            |> since "0.9.0"
         and! configs = typed "--config" setting "A configuration to set, such as retention.ms=7d; may be repeated."
         and! deleted = flag "--delete-config" "name" "A configuration to reset to its default; may be repeated."
         let topics = named "topic" topics
@@ -139,7 +137,6 @@ let topics = [
         and! newName = flag "--as" "name" "The name of the new topic. [default: the old name, if it is free]"
         and! withoutOffsets =
             switch "--without-offsets" "Give no group a committed offset in the new topic, as for a scratch copy."
-            |> since "0.9.0"
         and! execute = execute
         let topic = theOnly "topic" topics
 

@@ -107,10 +107,6 @@ let optional flags =
 
 let optionalArgument placeholder purpose = optional (argument placeholder purpose)
 
-/// Marks a flag with the release that added it.
-let since (release: string) flags =
-    flags |> changed (fun flag -> { flag with Since = Version release })
-
 /// Leaves flags out of some of the commands that share a declaration. There, they are never given.
 let onlyIf (isTaken: bool) (flags: Flags<'value>) =
     if isTaken then flags else { flags with Declared = [] }

@@ -12,8 +12,6 @@ type internal ClientFlag = {
     Purpose: string
     /// Whether the usage line shows the argument in brackets.
     IsOptional: bool
-    /// The release that added the flag. Scripts may pass its name as the value of an older flag: `--search --csv`.
-    Since: Version
 }
 
 /// Splits the arguments of a broker or a command into flags with their values, and other words. Argu's reflection
@@ -24,17 +22,11 @@ module internal Splitter =
         /// A flag by its declared name. A switch has an empty value.
         | Known of flag: string * value: string
         | Other of word: string
-        /// The error for a flag whose value was forgotten. No part follows.
-        | Lacking of line: string
+        /// The error for a flag whose value was forgotten, and a hint in case it was not. No part follows.
+        | Lacking of line: string * hint: string
 
-    /// Describes a flag of 0.8.0 or earlier. Those releases took the name of any later flag for a value.
-    let describe name value purpose = {
-        Flag = name
-        Value = value
-        Purpose = purpose
-        IsOptional = false
-        Since = Version(0, 8, 0)
-    }
+    /// Describes a flag or an argument that is not optional.
+    let describe name value purpose = { Flag = name; Value = value; Purpose = purpose; IsOptional = false }
 
     /// Makes two arguments of `--flag=value`.
     let halves (argument: string) =
@@ -45,19 +37,22 @@ module internal Splitter =
           |]
         | _ -> [| argument |]
 
-    /// Splits arguments. `find` looks up a flag, and `isNoValue` says whether a word cannot be a flag's value.
-    let split (find: string -> ClientFlag option) (isNoValue: ClientFlag -> string -> bool) (arguments: string array) =
-        let rec from (words: string list) =
+    /// Splits arguments. `find` looks up a flag. A word that `isFlag` is a value only after an equals sign.
+    let split (find: string -> ClientFlag option) (isFlag: string -> bool) (arguments: string array) =
+        // Each word comes with its position in its argument.
+        let rec from (words: (int * string) list) =
             match words with
             | [] -> []
-            | word :: rest ->
+            | (_, word) :: rest ->
                 match find word, rest with
                 | None, _ -> Other word :: from rest
                 | Some flag, _ when flag.Value = "" -> Known(flag.Flag, "") :: from rest
-                | Some flag, [] -> [ Lacking $"argument '{word}' must be followed by <{flag.Value}>" ]
-                | Some flag, value :: _ when isNoValue flag value -> [
-                    Lacking $"parameter '{word}' must be followed by <{flag.Value}>, but was '{value}'"
-                  ]
-                | Some flag, value :: rest -> Known(flag.Flag, value) :: from rest
+                | Some flag, [] -> [ Lacking($"argument '{word}' must be followed by <{flag.Value}>", "") ]
+                | Some flag, (0, value) :: _ when isFlag value ->
+                    let line =
+                        $"parameter '{word}' must be followed by <{flag.Value}>, but was '{value}'"
 
-        from (List.ofArray (Array.collect halves arguments))
+                    [ Lacking(line, $"; if that is the value, write {flag.Flag}={value}") ]
+                | Some flag, (_, value) :: rest -> Known(flag.Flag, value) :: from rest
+
+        from (List.ofArray (Array.collect (halves >> Array.indexed) arguments))

@@ -26,8 +26,8 @@ internal sealed class CheckedStore(IStore store) : IAsyncDisposable
     public IStore Store => store;
 
     /// <summary>
-    /// Makes the entries of an <see cref="UnusedCopy"/> keep the time of its moment. With a later time, a broker of
-    /// 0.2.0 would take it for unfinished, and a restore for newer than its source.
+    /// Makes the entries of an <see cref="UnusedCopy"/> keep the time of its moment. With a later time, a restore
+    /// would take it for newer than its source.
     /// </summary>
     public async Task KeepMomentOfCopyAsync(CancellationToken cancellationToken)
     {

@@ -236,7 +236,7 @@ internal sealed class RegionCheck
         var refusal = Unsafe(_rack, rack, proof);
         _options.OnNotice?.Invoke($"{refusal.Message} The brokers in {rack} are expected to exit.");
 
-        // Brokers up to version 0.5.0 exit only after a check that they began at their start.
+        // The other rack exits only after a check of its own, which may be inconclusive.
         Peer[] rivals = [.. (peers?.Linked ?? []).Where(peer => peer.Card.Rack == rack)];
         await Task.Delay(_lease, _options.TimeProvider, stopping);
         if (Array.Exists(rivals, rival => peers!.Find(rival.Card.Id) is not null))

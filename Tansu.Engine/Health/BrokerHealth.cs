@@ -56,7 +56,7 @@ public sealed class BrokerHealth
         (_peers, _registry, _clients, _options) = (peers, nodes.Registry, clients, options);
         _catalog = catalog;
         var clock = options.TimeProvider;
-        _probes = new StoredKeys(store.FirstBlobs, store.FirstBlobs, clock);
+        _probes = new StoredKeys(store.FirstBlobs, clock);
         var writes = new StoreWay("writes to the store", _probes, isWrite: true, peers, clock);
         _reads = new StoreWay("reads from the store", _probes, isWrite: false, peers, clock);
         store.Measures?.Watches = (_reads, writes);
@@ -64,7 +64,7 @@ public sealed class BrokerHealth
         IComparedRequests?[] ways = [_reads, writes, null, large, null];
         if (store.Data is { } data)
         {
-            _dataProbes = new StoredKeys(data, data, clock);
+            _dataProbes = new StoredKeys(data, clock);
             var both = new StoreWay("requests to the data store", _dataProbes, isWrite: false, peers, clock);
             data.Measures.Watches = (both, both);
             large = new("large transfers with the data store", _dataProbes, data.Measures, [both], clock);

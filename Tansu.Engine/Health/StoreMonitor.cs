@@ -9,7 +9,7 @@ public sealed class StoreMonitor
     internal StoreMonitor(
         IBlobStore blobs, StoreMeasures measures, bool ignoresFull, TimeProvider clock, CancellationToken stopping)
     {
-        var probes = new StoredKeys(blobs, blobs, clock);
+        var probes = new StoredKeys(blobs, clock);
         stopping.Register(probes.Stop);
         Reads = new(measures.Reads, () => probes.ProbeAsync(isWrite: false, stopping), clock);
         ProbeWriteAsync = () => probes.ProbeAsync(isWrite: true, stopping);

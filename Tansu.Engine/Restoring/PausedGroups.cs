@@ -62,8 +62,8 @@ internal sealed class PausedGroups(Topic restored, CatalogLog catalog, ShardSet 
             {
                 throw new RestoreException(
                     $"the topic was not restored, because consumers keep rejoining the group {id} and would read "
-                    + $"{restored.Name} at wrong offsets. Their broker may run version 0.5.0 or older, or its clock "
-                    + "may be ahead. Stop these consumers, and try again.");
+                    + $"{restored.Name} at wrong offsets. Their broker's clock may be ahead. "
+                    + "Stop these consumers, and try again.");
             }
 
             _paused[id] = (GroupPause.renewal(restored, id, group), removals + 1);

@@ -5,8 +5,7 @@ using Tansu.Domain.Writers;
 namespace Tansu.Log;
 
 /// <summary>
-/// Follows the <see cref="Speed.SlowWrites"/> to a database, of this broker and of linked ones. Older brokers ignore
-/// the message. Thread-safe.
+/// Follows the <see cref="Speed.SlowWrites"/> to a database, of this broker and of linked ones. Thread-safe.
 /// </summary>
 internal sealed class SlowWrites
 {

@@ -66,7 +66,7 @@ internal sealed class RecordRate
         return _ofPeers.Sum(static one => one.Value.PerSecond);
     }
 
-    /// <summary>Sends a rate that matters. Older brokers ignore the message.</summary>
+    /// <summary>Sends a rate that matters.</summary>
     private void Report(long perSecond)
     {
         Span<byte> body = stackalloc byte[sizeof(long)];

@@ -119,7 +119,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
 
     private static string? FailureOf(SurveyReport? survey) => survey switch
     {
-        null => "cannot list problems: --check needs Tansu 0.3.0 or later, and the Describe ACL on the cluster",
+        null => "cannot list problems: --check needs a Tansu broker, and the Describe ACL on the cluster",
         { Problems: [_, ..] problems } =>
             $"the cluster has problems: {string.Join(", ", problems.Select(static one => one.Kind).Distinct())}",
 

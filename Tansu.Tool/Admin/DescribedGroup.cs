@@ -62,8 +62,8 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
     public GroupOffset[] Stalled => [.. offsets.Where(IsStalled).OrderByDescending(static one => one.LagMs)];
 
     /// <summary>
-    /// The partitions that are stalled if they have a readable record. Kafka and Tansu up to 0.7.0 do not report
-    /// stalls, so these come from two samples that are far enough apart.
+    /// The partitions that are stalled if they have a readable record. Kafka does not report stalls, so these come from
+    /// two samples that are far enough apart.
     /// </summary>
     public GroupOffset[] Suspects { get; private set; } = [];
 

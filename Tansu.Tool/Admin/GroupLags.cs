@@ -82,8 +82,8 @@ internal sealed class GroupLags(KafkaClient client)
                 {
                     LagMs = At(times.LagsMs, one),
                     CommitTimeMs = At(times.CommitTimesMs, one),
-                    IsStalled = times.Stalled?.Contains(one.Partition.Partition),
-                    ExpiredRecords = At(times.Expired ?? [], one),
+                    IsStalled = times.Stalled.Contains(one.Partition.Partition),
+                    ExpiredRecords = At(times.Expired, one),
                 }
                 : one);
         }

@@ -22,8 +22,7 @@ internal sealed class PastOffsets(KafkaClient client, CommandOutput output)
         var named = topics.Length == 0
             ? null
             : await new PositionLookup(client).PartitionsOfAsync(topics, cancellationToken);
-        var read = new ReadPastOffsets(group, momentMs) { WithShares = true };
-        var past = await Operations.RunAsync(read, cancellationToken);
+        var past = await Operations.RunAsync(new ReadPastOffsets(group, momentMs), cancellationToken);
         past = Array.FindAll(past, one => named?.Contains(new(one.Topic, one.Partition)) != false);
         var others = past.Where(static one => !one.IsSameTopic).Select(static one => one.Topic);
         foreach (var topic in others.Distinct())

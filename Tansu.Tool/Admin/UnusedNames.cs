@@ -69,8 +69,7 @@ internal sealed class UnusedNames(KafkaClient client, CommandOutput output, long
         catch (KafkaClientException unsupported) when (unsupported.Code == ErrorCode.UnsupportedVersion)
         {
             throw new KafkaClientException(
-                "--unused needs Tansu 0.9.0 or later, because other brokers do not report when they stored a record or "
-                    + "a commit. During an upgrade, give the address of an upgraded broker",
+                "--unused needs Tansu, because other brokers do not report when they stored a record or a commit",
                 isRetriable: false,
                 unsupported);
         }

@@ -73,8 +73,7 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
         var (nodeId, features) = brokers.DefaultIfEmpty().MaxBy(static broker => broker.Value.ShardCount);
         if (features.ShardCount == 0)
         {
-            throw new KafkaClientException(
-                "no broker in this cluster can add shards: this requires Tansu 0.2.0 or later", isRetriable: false);
+            throw new KafkaClientException("only Tansu can add shards, and no broker runs it", isRetriable: false);
         }
 
         var total = features.ShardCount + task.count;

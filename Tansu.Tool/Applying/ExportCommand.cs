@@ -40,8 +40,6 @@ internal sealed class ExportCommand(KafkaClient client, CommandOutput output, Ca
             json.WriteObjects("topics", topics, topic => WriteTopic(json, topic));
             json.WriteObjects("acls", entries, entry => WriteAcls(json, [.. entry]));
             json.WriteObjects("quotas", quotas.Where(IsExported), quota => WriteQuota(json, quota));
-
-            // Versions before 0.9.0 reject the key.
             if (limits.Length > 0)
             {
                 json.WriteObjects("limits", limits.GroupBy(ClusterFile.PrefixOf), some => WriteLimits(json, some));

@@ -16,9 +16,7 @@ internal sealed class ExactCopier(MirrorSide source, MirrorSide target, CommandO
     private const int MaxInFlight = 3;
 
     /// <summary>Asks whether the target takes copies, by a request without records.</summary>
-    /// <exception cref="KafkaClientException">
-    /// The target is an older Tansu, or the client lacks a permission.
-    /// </exception>
+    /// <exception cref="KafkaClientException">The client lacks a permission.</exception>
     public static async Task<bool> IsTakenAsync(MirrorSide target, TopicPartition partition)
     {
         var code = ErrorCode.UnknownServerError;
@@ -26,15 +24,8 @@ internal sealed class ExactCopier(MirrorSide source, MirrorSide target, CommandO
         var responses = await sender.SendAsync(new() { [partition] = [] });
         await BatchSender.ReceiveAsync(responses, (_, answer) => code = answer.ErrorCode);
 
-        // Kafka misses the batch before it looks at acks.
-        if (code is ErrorCode.InvalidRecord or ErrorCode.CorruptMessage)
-        {
-            return false;
-        }
-
-        // Redpanda looks at acks first, as the first version of Tansu does.
-        if (code == ErrorCode.InvalidRequiredAcks
-            && (await target.MetadataAsync([])).ClusterId?.StartsWith("redpanda.", StringComparison.Ordinal) == true)
+        // Kafka misses the batch before it looks at acks, and Redpanda looks at acks first.
+        if (code is ErrorCode.InvalidRecord or ErrorCode.CorruptMessage or ErrorCode.InvalidRequiredAcks)
         {
             return false;
         }
@@ -132,8 +123,6 @@ internal sealed class ExactCopier(MirrorSide source, MirrorSide target, CommandO
 
     private static KafkaError? ErrorOf(ErrorCode code, string? message) => KafkaError.Of(code, code switch
     {
-        ErrorCode.InvalidRequiredAcks =>
-            "the broker cannot preserve offsets: accept new offsets with --renumber, or upgrade it if it is Tansu",
         ErrorCode.ClusterAuthorizationFailed => "preserving offsets needs an ACL for Alter on the cluster",
         ErrorCode.OffsetOutOfRange => "another client is writing to the partition",
         _ => message,

@@ -106,12 +106,5 @@ internal sealed class LakeStatusCommand(OperationClient operations, CommandOutpu
         {
             output.Notice($"table {table.Topic}: a key whose newest record is a dead letter has no row");
         }
-
-        // Brokers before 0.8.0 do not report missed records as a problem.
-        if (table is { MissedOffsets: > 0, Problem: null or "" })
-        {
-            output.Notice(
-                $"table {table.Topic}: {table.MissedOffsets} offsets were deleted before they reached the table");
-        }
     }
 }

@@ -30,7 +30,7 @@ internal sealed class SubjectRoutes(RegistryRequest asked)
     }
 
     /// <summary>The subjects in other contexts that answer in a subject's place, if the client may read them.</summary>
-    /// <remarks>The mirror of 0.2.0 would take a namesake that it is importing for the subject itself.</remarks>
+    /// <remarks>An importer would take a namesake that it is importing for the subject itself.</remarks>
     private IEnumerable<string> Namesakes(RegistryState state, string subject) => SchemaSearch.namesakes(subject, state)
         .Where(other => asked.Access.MayRead(other) && state.Modes.GetValueOrDefault(other) != RegistryMode.Import);
 

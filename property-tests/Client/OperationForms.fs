@@ -1,4 +1,4 @@
-/// The forms in which Tansu's own operations travel. The texts of 0.2.0 are those that the released program sends.
+/// The forms in which Tansu's own operations travel.
 module Tansu.PropertyTests.CommandLine.OperationForms
 
 open System
@@ -7,16 +7,16 @@ open Tansu.Client.Operations
 
 let private id = Guid.NewGuid()
 
-let private released: (ClusterOperation * sbyte * string * string) list = [
-    ReadDump("shard-0", false, true, 3L, 10L, 2), 84y, "shard-0", "entries json 3 10 2"
-    Erase(), 85y, string id, "step"
-    ReadAudit 20, 86y, "20", "record"
-    ListTables(), 87y, "", "table"
-    DescribeHistory(), 88y, string id, "describe plan   "
-    ListDeletedTopics(), 88y, string id, "deleted plan   "
-    SetHistoryLength(Nullable(), true), 88y, string id, "length execute   "
-    ReadPastOffsets("a group", -5L), 88y, string id, "offsets plan 0  a group"
-    RestoreTopic("old", "a b", Nullable 7L, true), 88y, string id, "restore execute 7 a%20b old"
+let private operations: ClusterOperation list = [
+    ReadDump("shard-0", false, true, 3L, 10L, 2)
+    Erase()
+    ReadAudit 20
+    ListTables()
+    DescribeHistory()
+    ListDeletedTopics()
+    SetHistoryLength(Nullable(), true)
+    ReadPastOffsets(String.replicate 20_000 "ü😀", -5L)
+    RestoreTopic("old", "a b", Nullable 7L, true)
 ]
 
 let private hold = HoldReport(id, true, "file:///fork", "User:anna", 1L, 2L)
@@ -36,16 +36,19 @@ let private shown (answer: OperationAnswer) =
 
 let tests =
     testList "forms of operations" [
-        test "each operation of 0.2.0 has its released form, and comes back from both forms" {
-            for operation, kind, name, key in released do
+        test "each operation comes back from its form" {
+            for operation in operations do
                 let call = OperationCall(operation, id)
-                let old, present = FormsOf020.ResourceOf call, OperationForm.ResourceOf call
-                Expect.equal (old.ResourceType, old.ResourceName, old.ConfigurationKeys) (kind, name, [| key |]) "form"
-                Expect.equal (FormsOf020.CallOf old).Operation operation "from the form of 0.2.0"
-                Expect.equal (OperationForm.CallOf(present.ResourceName, present.ConfigurationKeys)) call "from JSON"
+                let sent = OperationForm.ResourceOf call
+                Expect.equal (OperationForm.CallOf(sent.ResourceName, sent.ConfigurationKeys)) call "the call"
         }
 
-        test "survey questions and the load keep the forms of 0.3.0" {
+        test "operations have the fields that the previous release needs" {
+            Expect.stringContains (OperationJson.Write(ReadPastOffsets("g", 1L))) "\"withShares\":true" "shares"
+            Expect.stringContains (OperationJson.Write(ReadLagTimes("g", [||]))) "\"topics\":[]" "topics"
+        }
+
+        test "survey questions and the load keep their released forms" {
             let questions: (SurveyQuestion * string) list = [
                 SurveyQuestion.Problems(), "'problems','words':[],'count':0,'order':''"
                 SurveyQuestion.Top([| "a" |], 5, "errors"), "'top','words':['a'],'count':5,'order':'errors'"
@@ -70,14 +73,12 @@ let tests =
             Expect.equal (jsonOf (OperationJson.Read<LoadReport>(load.Replace("'", "\"")))) load "the load"
         }
 
-        test "steps and reports come back from both forms" {
+        test "steps and reports come back from their form" {
             for operation, answer in answers do
-                Expect.equal (shown (FormsOf020.AnswerOf(operation, FormsOf020.ItemsOf answer))) (shown answer) "0.2.0"
-
                 Expect.equal
                     (shown (OperationForm.AnswerOf(operation, OperationForm.ItemsOf answer)))
                     (shown answer)
-                    "the present form"
+                    "the answer"
         }
 
         test "an unknown or incomplete operation is malformed" {

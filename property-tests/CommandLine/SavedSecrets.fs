@@ -19,7 +19,11 @@ open Tansu.PropertyTests.CommandLine.Running
 /// Saves a text in every form, each in a file of its own.
 let private saved (scratch: Scratch) (name: string) (text: string) = [
     for encoding in [ Encoding.UTF8; Encoding.Unicode; Encoding.BigEndianUnicode ] do
-        for mark in (if encoding = Encoding.UTF8 then [ ""; "\uFEFF" ] else [ "\uFEFF" ]) do
+        for mark in
+            (if encoding = Encoding.UTF8 then
+                 [ ""; "\uFEFF" ]
+             else
+                 [ "\uFEFF" ]) do
             for lineEnd in [ "\n"; "\r\n" ] do
                 let path =
                     $"{scratch.Path}/{name}-{encoding.WebName}-{mark.Length}-{lineEnd.Length}"
@@ -83,7 +87,12 @@ let private unclear =
         use scratch = new Scratch()
         let path = $"{scratch.Path}/text"
 
-        for bytes in [ Encoding.Latin1.GetBytes "für"; "a\000b\000"B; [| 0xFFuy; 0xFEuy; 97uy; 0uy; 98uy |] ] do
+        for bytes in
+            [
+                Encoding.Latin1.GetBytes "für"
+                "a\000b\000"B
+                [| 0xFFuy; 0xFEuy; 97uy; 0uy; 98uy |]
+            ] do
             File.WriteAllBytes(path, bytes)
 
             Expect.throwsC (fun () -> CertificateFiles.ReadText("the schema", path) |> ignore) (fun refusal ->

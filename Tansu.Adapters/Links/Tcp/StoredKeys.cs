@@ -5,10 +5,9 @@ using Tansu.Adapters.Threads;
 namespace Tansu.Adapters.Links;
 
 /// <summary>Puts the keys of links and the probes of health into the store, and deletes them again.</summary>
-/// <param name="first">The objects of the first store, which takes the keys: a data store may be away.</param>
-/// <param name="all">The objects of both stores. Version 0.2.0 puts its keys into the data store.</param>
+/// <param name="blobs">The objects of one store. Links use the log store: a data store may be unavailable.</param>
 /// <param name="clock">The clock.</param>
-public sealed class StoredKeys(IBlobStore first, IBlobStore all, TimeProvider clock)
+public sealed class StoredKeys(IBlobStore blobs, TimeProvider clock)
 {
     /// <summary>The time for a key and its handshake, which includes two requests to the store.</summary>
     internal static readonly TimeSpan Life = TimeSpan.FromSeconds(10);
@@ -20,10 +19,10 @@ public sealed class StoredKeys(IBlobStore first, IBlobStore all, TimeProvider cl
     private volatile bool _isStopped;
 
     internal ValueTask PutAsync(Guid id, byte[] key, CancellationToken cancellationToken) =>
-        first.PutAsync(NameOf(id), new ReadOnlySequence<byte>(key), cancellationToken);
+        blobs.PutAsync(NameOf(id), new ReadOnlySequence<byte>(key), cancellationToken);
 
     internal ValueTask ReadAsync(Guid id, byte[] key, CancellationToken cancellationToken) =>
-        all.ReadAsync(NameOf(id), 0, key, cancellationToken);
+        blobs.ReadAsync(NameOf(id), 0, key, cancellationToken);
 
     /// <summary>Sends one small request. False if the store has not answered it.</summary>
     internal Task<bool> ProbeAsync(bool isWrite, CancellationToken stopping) =>
@@ -36,7 +35,7 @@ public sealed class StoredKeys(IBlobStore first, IBlobStore all, TimeProvider cl
     /// <summary>Deletes a key. Both sides of a link do so, since either may die. Never fails.</summary>
     internal async Task DeleteAsync(Guid id)
     {
-        async Task RunAsync() => await first.DeleteAsync([NameOf(id)], CancellationToken.None);
+        async Task RunAsync() => await blobs.DeleteAsync([NameOf(id)], CancellationToken.None);
         var deleting = RunAsync();
         await deleting.Settled();
         if (!deleting.IsCompletedSuccessfully)
@@ -101,8 +100,8 @@ public sealed class StoredKeys(IBlobStore first, IBlobStore all, TimeProvider cl
         // A key that was listed a whole life ago is not in use.
         async Task SweepOnceAsync()
         {
-            await all.DeleteAsync(seen, CancellationToken.None);
-            seen = await all.ListAsync(Folder, CancellationToken.None).Select(static key => key.Name).ToListAsync();
+            await blobs.DeleteAsync(seen, CancellationToken.None);
+            seen = await blobs.ListAsync(Folder, CancellationToken.None).Select(static key => key.Name).ToListAsync();
         }
     }
 }

@@ -44,10 +44,8 @@ public static class MergeLinks
 
         public Task<ReadOnlyMemory<byte>> MergeAsync(ReadOnlyMemory<byte> job) => CallAsync(Merging, job, Timeout);
 
-        // A broker of 0.7.0 would never respond.
-        public Task<ReadOnlyMemory<byte>> CleanAsync(ReadOnlyMemory<byte> job, long recordBytes) => Peer.Card.IsOlder
-            ? Task.FromResult(ReadOnlyMemory<byte>.Empty)
-            : CallAsync(Cleaning, job, Timeout + TimeSpan.FromSeconds(recordBytes / MinBytesPerSecond));
+        public Task<ReadOnlyMemory<byte>> CleanAsync(ReadOnlyMemory<byte> job, long recordBytes) =>
+            CallAsync(Cleaning, job, Timeout + TimeSpan.FromSeconds(recordBytes / MinBytesPerSecond));
 
         private Task<ReadOnlyMemory<byte>> CallAsync(string service, ReadOnlyMemory<byte> job, TimeSpan timeout)
         {

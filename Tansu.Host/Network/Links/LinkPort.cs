@@ -53,7 +53,7 @@ internal static class LinkPort
         var told = options.Get(BrokerFlags.AdvertisedLinkUrl)
             ?? new Endpoint(IsWildcard(host) ? PrivateAddress() : bound.Address.ToString(), bound.Port);
         log.Information("Inter-broker listener advertised as {Link:l}", told.Url);
-        return new TcpLinkNetwork(socket, told.Text, new(store.FirstBlobs, store.Blobs, TimeProvider.System));
+        return new TcpLinkNetwork(socket, told.Text, new(store.FirstBlobs, TimeProvider.System));
     }
 
     /// <summary>Finds the address at which machines nearby reach this one. Sends nothing.</summary>

@@ -546,17 +546,7 @@ let private clusterRequests = [
                     )
             |]
         ))
-    valid
-        4
-        (DescribeConfigsRequest(
-            Resources = [|
-                DescribeConfigsRequest.DescribeConfigsResource(
-                    ResourceType = Tansu.Client.Operations.FormsOf020.DumpType,
-                    ResourceName = "catalog",
-                    ConfigurationKeys = [| "entries text 0 10 0" |]
-                )
-            |]
-        ))
+    valid 4 (operation (Tansu.Client.Operations.ReadDump("catalog", false, false, 0L, 10L, 0)))
     valid 4 (operation (Tansu.Client.Operations.PreviewTable(topic, Collections.Generic.Dictionary(), 1)))
     valid 1 alterConfigs
     valid

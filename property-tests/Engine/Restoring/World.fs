@@ -160,7 +160,7 @@ type Broker
 
     let links =
         if defaultArg isLinked false then
-            let keys = Tansu.Adapters.Links.StoredKeys(store.Blobs, store.Blobs, world.Clock)
+            let keys = Tansu.Adapters.Links.StoredKeys(store.Blobs, world.Clock)
             snd (Tansu.PropertyTests.Replica.LinkRig.listen keys)
         else
             null

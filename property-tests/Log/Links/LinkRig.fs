@@ -31,9 +31,9 @@ let listen (keys: StoredKeys) : IPEndPoint * ILinkNetwork =
     endpoint, new TcpLinkNetwork(socket, string endpoint, keys)
 
 /// A broker's links. Their clock stands still until a test moves it, so that a slow machine closes no link.
-type Links(blobs: IBlobStore, rack: string, ?dialects: Dialects, ?both: IBlobStore) =
+type Links(blobs: IBlobStore, rack: string, ?dialects: Dialects) =
     let time = ManualTime()
-    let endpoint, network = listen (StoredKeys(blobs, defaultArg both blobs, time))
+    let endpoint, network = listen (StoredKeys(blobs, time))
     let notices = ConcurrentQueue<string>()
     let changes = ConcurrentQueue<PeerChange>()
 

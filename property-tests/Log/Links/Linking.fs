@@ -62,7 +62,7 @@ let tests =
                 do! eventually "no object is left" (objects >> Seq.isEmpty)
             }
 
-        testCaseTask "links need no data store, and keys whose deletion has failed leave later" (fun () ->
+        testCaseTask "keys whose deletion has failed leave later" (fun () ->
             task {
                 let inner, refused = blobsOf (MemorySpace()), ref 0
 
@@ -79,11 +79,8 @@ let tests =
                             inner.DeleteAsync(names, token)
                 }
 
-                let data =
-                    beforePuts (fun _ -> raise (StoreUnavailableException "away")) (blobsOf (MemorySpace()))
-
-                use one = new Links(first, null, both = TwoStoreBlobs(first, data))
-                use other = new Links(first, null, both = TwoStoreBlobs(first, data))
+                use one = new Links(first, null)
+                use other = new Links(first, null)
                 one.Peers.Meet other.Address
                 do! eventually "linked" (fun () -> one.Peers.Linked.Count = 1 && refused.Value = 2)
                 do! other.Peers.StopAsync patience
@@ -206,7 +203,7 @@ let tests =
                     new TcpLinkNetwork(
                         new Socket(SocketType.Stream, ProtocolType.Tcp),
                         "127.0.0.1:1",
-                        StoredKeys(blobs, blobs, TimeProvider.System)
+                        StoredKeys(blobs, TimeProvider.System)
                     )
 
                 let dialling =

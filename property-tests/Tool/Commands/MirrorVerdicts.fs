@@ -384,18 +384,13 @@ let private toRedpanda =
         source.Run "topic create t" |> ignore
         source.Write("t", 1)
 
-        let answerWith (clusterId: string) (request: Request) (response: byte[]) =
-            if request.ApiKey = ApiKeys.Metadata then
-                edit<MetadataResponse> request response (fun metadata -> metadata.ClusterId <- clusterId)
-            elif request.ApiKey = ApiKeys.Produce && (read<ProduceRequest> request).Acks > 1s then
+        target.Change(fun request response ->
+            if request.ApiKey = ApiKeys.Produce && (read<ProduceRequest> request).Acks > 1s then
                 edit<ProduceResponse> request response (fun produced ->
                     produced.Responses[0].PartitionResponses[0].ErrorCode <- ErrorCode.InvalidRequiredAcks)
             else
-                response
+                response)
 
-        target.Change(answerWith "another")
-        Expect.stringContains (mirror 1 source target "").Error "--renumber" "the broker may be an old Tansu"
-        target.Change(answerWith "redpanda.1")
         Expect.stringContains (mirror 0 source target "").Output "Records have new offsets." "Redpanda")
 
 let private toConfluent =

@@ -16,7 +16,11 @@ let private utf8 (text: string) = Encoding.UTF8.GetBytes text
 /// Saves lines in every form. Returns the name and the bytes of each.
 let private forms (lines: string list) = [
     for encoding in [ Encoding.UTF8; Encoding.Unicode; Encoding.BigEndianUnicode; Encoding.UTF32 ] do
-        for mark in (if encoding = Encoding.UTF8 then [ ""; "\uFEFF" ] else [ "\uFEFF" ]) do
+        for mark in
+            (if encoding = Encoding.UTF8 then
+                 [ ""; "\uFEFF" ]
+             else
+                 [ "\uFEFF" ]) do
             for lineEnd in [ "\n"; "\r\n" ] do
                 for lastEnds in [ 0; 1; 3 ] do
                     $"{encoding.WebName}, mark {mark.Length}, line end {lineEnd.Length}, at the end {lastEnds}",
@@ -125,7 +129,13 @@ let tests =
                     for chunk in [ 1; 3; 1000 ] do
                         let records, told = readBy keyAndValue chunk flags bytes
                         Expect.equal records [ Some(utf8 "jörg"), Some(utf8 "a 😀"); Some "b"B, None ] form
-                        expectTold told (if form.StartsWith "utf-8" then "" else "is written as UTF-8")
+
+                        expectTold
+                            told
+                            (if form.StartsWith "utf-8" then
+                                 ""
+                             else
+                                 "is written as UTF-8")
 
         for name, flags, bytes, values, expected in doubtful do
             testCase $"is not misread without a word: {name}"
@@ -182,6 +192,10 @@ let tests =
 
         testCase "is rejected as .env with the cause if a mark is missing or misplaced"
         <| fun () ->
-            for bytes in [ Encoding.Unicode.GetBytes "# a\nSAVED_A=b"; utf8 "\uFEFFSAVED_A=a\n\uFEFFSAVED_B=b" ] do
+            for bytes in
+                [
+                    Encoding.Unicode.GetBytes "# a\nSAVED_A=b"
+                    utf8 "\uFEFFSAVED_A=a\n\uFEFFSAVED_B=b"
+                ] do
                 Expect.isMatch (withDotEnv bytes) "line 2.*byte-order mark" "the cause"
     ]

@@ -69,7 +69,7 @@ let private ownMeanings () =
     | ConsumeRecords asked -> Expect.equal (asked.Search, asked.Format, asked.Follows) ("-C", "%d", false) ""
     | other -> failtest $"{other}"
 
-    match snd (meaning "cat consume t --search --csv --key=--where") with
+    match snd (meaning "cat consume t --search=--csv --key=--where") with
     | ConsumeRecords asked -> Expect.equal (asked.Search, asked.OnlyKey, asked.IsCsv) ("--csv", "--where", false) ""
     | other -> failtest $"{other}"
 
@@ -92,6 +92,7 @@ let private hints () =
             "topic delete -r a|b.*", "patterns with * and ?"
             "topic --delete --topic tr*", "no regular expressions"
             "cat consume t --fields --csv", "'--fields' must be followed by"
+            "cat consume t --search --csv", "write --search=--csv"
             "topic list -r a", "patterns with * and ?"
             "topic alter t --num 2", "--add-partitions"
             "topic add-partitions t --num 2 --partitions 3", "mutually exclusive"

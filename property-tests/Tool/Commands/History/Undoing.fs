@@ -152,14 +152,6 @@ let private repeating (broker: RealBroker) =
     Expect.equal (withClient broker run) (withClient broker run) "a repeated request gets the same answer"
     Expect.hasLength (cells (tell broker "audit restore once")) 2 "one restore, below the heading"
 
-    let rec askAs020 client =
-        match (describe 88y $"restore execute {nowMs} formerly jobs" client).Configs[0] with
-        | item when item.Name = "step" -> askAs020 client
-        | item -> item.Value
-
-    Expect.equal (withClient broker askAs020) (withClient broker askAs020) "also in the form of 0.2.0"
-    Expect.hasLength (cells (tell broker "audit restore formerly")) 2 "one restore in that form"
-
 let private setting broker =
     let length () =
         number "history.lengthMs" (json (tell broker "cluster --json"))
@@ -310,7 +302,7 @@ let private otherBroker =
 
         Expect.stringContains (fail broker.Bootstrap (words "topic undelete a")).Result "it is not Tansu" "the cause"
         let rejoin = words "group reset-offsets g --all-topics --to-latest --rejoin"
-        Expect.stringContains (fail broker.Bootstrap rejoin).Result "--rejoin needs Tansu 0.8.0" "a plan fails too"
+        Expect.stringContains (fail broker.Bootstrap rejoin).Result "does not support --rejoin" "a plan fails too"
 
 let tests =
     testList "undoing" [ mistakes; otherBroker; Tier.all permissions; Tier.all slowStore ]

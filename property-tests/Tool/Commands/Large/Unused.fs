@@ -243,7 +243,7 @@ let private otherBroker () =
 
     for kind in [ "topic"; "group" ] do
         let said = wait (fail broker.Bootstrap [ kind; "list"; "--unused"; "1d" ])
-        Expect.stringContains said "--unused needs Tansu 0.9.0 or later" kind
+        Expect.stringContains said "--unused needs Tansu" kind
 
 let tests =
     testList "unused topics and groups" [
@@ -254,5 +254,5 @@ let tests =
         siteTest "a dead-letter topic is used for as long as its group" deadLetters
         testCase "a topic with a table or a reader without a group is undetermined" unseenReaders
         siteTest "groups are deleted by pattern, but an existing name means only that group" patterns
-        testCase "Kafka and older brokers get an explanation" otherBroker
+        testCase "Kafka gets an explanation" otherBroker
     ]
