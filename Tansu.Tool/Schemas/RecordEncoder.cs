@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Unicode;
 using Tansu.Client;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
@@ -61,6 +62,11 @@ internal sealed class RecordEncoder(string subject, int? id, Schema schema, bool
         }
 
         var part = isKey ? "key" : "value";
+        if (!Utf8.IsValid(text.Span))
+        {
+            throw new FormatException($"the {part} is not UTF-8, but perhaps Windows-1252: save it as UTF-8");
+        }
+
         try
         {
             using var document = JsonDocument.Parse(text, Deep);

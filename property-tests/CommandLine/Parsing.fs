@@ -575,18 +575,13 @@ let private shortForms =
             "only a flag makes dump ask a broker"
 
 let private forgottenValues =
-    testCase "a flag is no value, unless it is newer than the flag before it"
+    testCase "a flag is no value, unless it follows an equals sign"
     <| fun () ->
-        let newer =
-            words
-                "--add-partitions --csv --fields --partitioner --skip-rejected --unused --use --where --without-offsets"
-
         for flag in declared () |> List.collect flagsOf |> List.distinct do
-            Expect.stringContains (refusal (words $"cat consume t --where {flag}")) $"but was '{flag}'" flag
+            Expect.stringContains (refusal (words $"cat consume t --search {flag}")) $"write --search={flag}" flag
 
-            match parse (words $"cat consume t --search {flag}") with
-            | UseCluster(_, ConsumeRecords asked) -> Expect.contains newer asked.Search flag
-            | Refuse(line, _) when not (List.contains flag newer) -> Expect.stringContains line "but was" flag
+            match taskOf (words $"cat consume t --search={flag}") with
+            | ConsumeRecords asked -> Expect.equal asked.Search flag "the value"
             | other -> failtest $"{other}"
 
 let private escapes =

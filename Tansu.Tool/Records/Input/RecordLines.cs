@@ -113,7 +113,7 @@ internal sealed class RecordLines
         const string kept = "; the bytes are written unchanged";
         if (!Utf8.IsValid(line))
         {
-            _onNotice(_json is null ? latin1 + kept : throw new FormatException(latin1));
+            _onNotice(_json is null && _values is null ? latin1 + kept : throw new FormatException(latin1));
         }
         else if (line.Contains((byte)0))
         {

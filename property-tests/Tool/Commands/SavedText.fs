@@ -146,9 +146,9 @@ let tests =
 
         testCase "keeps all bytes unless it begins with a mark"
         <| fun () ->
-            let starts = [ [| 0xEFuy; 0xBBuy |]; [| 0uy; 0uy; 0xFEuy; 0xFFuy |] ]
-
-            for start in starts @ [ for first in 14uy .. 255uy -> [| first |] ] do
+            for start in
+                [ "EF"; "EFBB"; "FE"; "FF"; "FFFF"; "0000FEFF" ]
+                |> List.map Convert.FromHexString do
                 for bytes in [ start; Array.append start [| 14uy .. 255uy |] ] do
                     for chunk in [ 1; 3; 1000 ] do
                         Expect.equal (fst (readBy keyAndValue chunk [] bytes)) [ None, Some bytes ] "the record"

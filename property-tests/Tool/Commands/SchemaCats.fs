@@ -183,10 +183,14 @@ let private unframed (scene: Scene) =
 
 let private failures (scene: Scene) =
     let closed = $"http://127.0.0.1:{Machine.freePort ()}"
+    use scratch = new Scratch()
+    let latin1 = Path.Combine(scratch.Path, "latin1")
+    File.WriteAllText(latin1, "{\"name\":\"für\"}", Text.Encoding.Latin1)
 
     for words, reason in
         [
             $"produce t --value-subject none --registry {scene.Url}", "has no subject none"
+            $"produce t --value-subject json --whole-file {latin1} --registry {scene.Url}", "is not UTF-8"
             $"produce t --value-subject avro --registry {closed}", "cannot be reached"
             $"consume t --registry {closed}", "cannot be reached"
         ] do
