@@ -36,9 +36,7 @@ internal sealed class UpgradeCommand(KafkaClient client, CommandOutput output)
         var (level, highest) = LevelsOf([.. brokers.Values]);
         if (highest == 0)
         {
-            throw new KafkaClientException(
-                "no broker in this cluster supports format levels: start Tansu 0.2.0 or later on its store first",
-                isRetriable: false);
+            throw new KafkaClientException("only Tansu has format levels, and no broker runs it", isRetriable: false);
         }
 
         int[] older = [.. brokers.Where(broker => broker.Value.HighestFormatLevel < highest).Select(static broker => broker.Key)];
