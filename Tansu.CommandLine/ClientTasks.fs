@@ -341,6 +341,9 @@ type ClientTask =
     | ProduceRecords of ProduceTask
     | ConsumeRecords of ConsumeTask
     | ResendRecords of ResendTask
+    /// Print the latest value of a key, as `printing` would.
+    | GetKey of key: KeyTask * printing: ConsumeTask
+    | DeleteKeys of keys: KeyTask * ifExists: bool
     | Measure of PerfTask
     /// Erase the bytes of deleted records from the store.
     | EraseDeleted

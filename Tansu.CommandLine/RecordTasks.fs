@@ -14,7 +14,7 @@ type ProduceTask = {
     Topic: string
     /// The partition; -1 to choose it by the key, or in turn.
     Partition: int
-    /// The hash of keys: `murmur2`, `crc32` or `fnv1a`. Null and `kcat` follow the topic's records if they can.
+    /// The hash of keys: `murmur2`, `crc32` or `fnv1a`. Null is murmur2 and `kcat` is kcat's, which a sample checks.
     Partitioner: string | null
     /// The key of every record; null for none.
     Key: string | null
@@ -100,6 +100,24 @@ type ConsumeTask = {
     Columns: FieldPath array
     /// Whether to print CSV. Without columns, it has each record's position, time, key and value.
     IsCsv: bool
+} with
+
+    /// The same task for only one record.
+    member this.OnlyAt(partition: int, offset: int64) = {
+        this with
+            Partitions = [| partition |]
+            From = FromOffset offset
+            Until = FromOffset(offset + 1L)
+    }
+
+/// The keys of `tansu cat get` and `tansu cat delete`.
+[<NoComparison>]
+type KeyTask = {
+    KeyTopic: string
+    /// The keys as text, or as the JSON of keys that have a schema.
+    WantedKeys: string array
+    /// Whether the keys are stored bytes in Base64 instead.
+    AreBase64: bool
 }
 
 /// Offsets of a partition. `EndOffset` is the offset after the last one.

@@ -112,7 +112,7 @@ switch (command)
         Publish(dump.dotEnv);
         return await Interruption.RunUntilStoppedAsync(
             stop => DumpCommand.RunAsync(dump.storageEngine, dump.task, Console.Out, Console.Error, stop)).ConfigureAwait(false);
-    case Command.UseCluster { task: ClientTask.ProduceRecords or ClientTask.ConsumeRecords } cat:
+    case Command.UseCluster { task: ClientTask.ProduceRecords or ClientTask.ConsumeRecords or ClientTask.GetKey } cat:
         return await CatCommand.RunHereAsync(cat.settings, cat.task, version).ConfigureAwait(false);
     case Command.UseCluster { task: ClientTask.ResendRecords resend } cat:
         return await ResendProcess.RunAsync(cat.settings, resend.Item, version).ConfigureAwait(false);

@@ -6,6 +6,7 @@ using Tansu.Tool.Connecting;
 using Tansu.Tool.Mirror;
 using Tansu.Tool.OnCall;
 using Tansu.Tool.Operations;
+using Tansu.Tool.Records;
 using Tansu.Tool.Schemas;
 using Tansu.Tool.Stores;
 using Tansu.Tool.Terminal;
@@ -62,7 +63,14 @@ internal static class ClusterCommand
                 await using var _ = client.ConfigureAwait(false);
                 var consequences = new Consequences(client, CancellationToken.None);
                 var byPattern = new PatternDeletion(client, answer, confirmation, consequences.OfAsync);
-                if (!await byPattern.TryRunAsync(task, CancellationToken.None).ConfigureAwait(false)
+                if (task is ClientTask.DeleteKeys delete)
+                {
+                    using var registry = Registries.ClientOf(settings);
+                    await new KeyCommands(client, registry, delete.keys, answer)
+                        .DeleteAsync(delete.ifExists, confirmation, () => consequences.OfAsync(task))
+                        .ConfigureAwait(false);
+                }
+                else if (!await byPattern.TryRunAsync(task, CancellationToken.None).ConfigureAwait(false)
                     && (Consequences.IsDryRun(task)
                         || await GoesOnAsync(() => consequences.OfAsync(task)).ConfigureAwait(false)))
                 {

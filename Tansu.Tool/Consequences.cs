@@ -59,6 +59,8 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
         ClientTask.OnTopics { Item: TopicTask.DeleteTopics delete } => await OfDeleteAsync(delete.topics),
         ClientTask.OnTopics { Item: TopicTask.DeleteRecordsBefore delete } => await UnlessKeptAsync(
             $"delete records of {Named("topic", [.. delete.topics.Select(static one => one.Topic)])}", "the records"),
+        ClientTask.DeleteKeys { keys: var keys } =>
+            await UnlessKeptAsync($"delete {Named("key", keys.WantedKeys)} of topic {keys.KeyTopic}", "the values"),
         ClientTask.OnGroups { Item: GroupTask.DeleteGroups delete } =>
             await UnlessKeptAsync($"delete {Named("group", delete.groups)}", "the committed offsets"),
         ClientTask.OnGroups { Item: GroupTask.DeleteOffsets delete } =>

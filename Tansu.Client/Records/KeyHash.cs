@@ -18,31 +18,26 @@ internal sealed class KeyHash
     }
 
     /// <summary>The hash of Kafka's Java client.</summary>
-    public static KeyHash Java { get; } = new("murmur2 (Java)", Murmur2.PartitionOf);
+    public static KeyHash Java { get; } = new("murmur2", Murmur2.PartitionOf);
 
     /// <summary>The hash of librdkafka's <c>consistent_random</c> partitioner.</summary>
     public static KeyHash Librdkafka { get; } =
-        new("CRC-32 (librdkafka)", static (key, count) => (int)(Crc32Ieee.Compute(key) % (uint)count));
+        new("crc32", static (key, count) => (int)(Crc32Ieee.Compute(key) % (uint)count));
 
     /// <summary>The hash of Sarama's <c>HashPartitioner</c>, and of librdkafka's <c>fnv1a</c>.</summary>
     public static KeyHash Sarama { get; } =
-        new("FNV-1a (Sarama)", static (key, count) => Math.Abs((int)Fnv1a(key) % count));
+        new("fnv1a", static (key, count) => Math.Abs((int)Fnv1a(key) % count));
 
     /// <summary>All hashes, beginning with Kafka's own.</summary>
     public static ImmutableArray<KeyHash> All { get; } = [Java, Librdkafka, Sarama];
 
-    /// <summary>The algorithm and its best-known client.</summary>
+    /// <summary>The name of the hash as a partitioner.</summary>
     public string Name { get; }
 
     /// <summary>Returns the hash that a user names as the partitioner.</summary>
     /// <exception cref="FormatException">The name is unknown.</exception>
-    public static KeyHash Named(string partitioner) => partitioner switch
-    {
-        "murmur2" => Java,
-        "crc32" => Librdkafka,
-        "fnv1a" => Sarama,
-        _ => throw new FormatException("partitioner must be murmur2, crc32 or fnv1a"),
-    };
+    public static KeyHash Named(string partitioner) => All.FirstOrDefault(hash => hash.Name == partitioner)
+        ?? throw new FormatException("partitioner must be murmur2, crc32 or fnv1a");
 
     /// <summary>Returns the hash for a value of librdkafka's <c>partitioner</c>, or for none.</summary>
     public static KeyHash OfLibrdkafka(string? partitioner) => partitioner switch

@@ -20,8 +20,8 @@ let private partitioner (others: string list) =
         | name -> (oneOf "hash" ([ "murmur2"; "crc32"; "fnv1a" ] @ others)).Read name
 
     typed "--partitioner" (Kind.make "hash" read)
-    <| "The hash of keys: murmur2 (Java), crc32 (librdkafka) or fnv1a (Sarama). [default: murmur2, unless the topic's \
-        records contradict it]"
+    <| "The hash of keys: murmur2 (Java), crc32 (librdkafka) or fnv1a (Sarama). [default: murmur2; the command \
+        fails if a sample of the topic contradicts it]"
     |> since "0.9.0"
 
 let private header: Kind<RecordHeaderText> =
@@ -179,6 +179,28 @@ let private fields (flag: Given<string>) (read: string -> 'item array) =
         with :? FormatException as wrong ->
             refuse $"{flag.Name}: '{text}' is not allowed: {wrong.Message}")
 
+let private allValues topics : ConsumeTask = {
+    Topics = topics
+    Partitions = [||]
+    From = FromBeginning
+    Until = FromEnd
+    Follows = false
+    Count = -1L
+    IsReadCommitted = true
+    Group = null
+    Format = null
+    IsJson = false
+    Decodes = false
+    IsReadable = false
+    NullValue = ""
+    ShowsDetails = false
+    OnlyKey = null
+    Search = null
+    Conditions = [||]
+    Columns = [||]
+    IsCsv = false
+}
+
 /// The filters of `cat consume` and `cat resend`. Binds `--partition`, and a function that makes the task for the
 /// selected records. The task prints only values.
 let private selection (countPurpose: string) =
@@ -195,30 +217,23 @@ let private selection (countPurpose: string) =
                 and values are decoded by their schemas. May be repeated, and all must hold."
             |> since "0.9.0"
 
-        let select topics (from: Defaulted<StartPosition>) (until: Given<StartPosition>) : ConsumeTask = {
-            Topics = named "topic" (topicNames topics)
-            Partitions = Array.distinct partitions.Items
-            From = from.Value
-            Until = until.Or FromEnd
-            Follows = false
-            Count = count.Or -1L
-            IsReadCommitted = true
-            Group = null
-            Format = null
-            IsJson = false
-            Decodes = false
-            IsReadable = false
-            NullValue = ""
-            ShowsDetails = false
-            OnlyKey = orNull key
-            Search = orNull search
-            Conditions = fields where FieldSyntax.conditions
-            Columns = [||]
-            IsCsv = false
+        let select topics (from: Defaulted<StartPosition>) (until: Given<StartPosition>) = {
+            allValues (named "topic" (topicNames topics)) with
+                Partitions = Array.distinct partitions.Items
+                From = from.Value
+                Until = until.Or FromEnd
+                Count = count.Or -1L
+                OnlyKey = orNull key
+                Search = orNull search
+                Conditions = fields where FieldSyntax.conditions
         }
 
         return partitions, select
     }
+
+let private decode = switch "--decode" "Deserialize keys and values that have a schema, and print them as JSON."
+
+let private readable = switch "--readable" "Like --decode, with human-readable decimals, dates, times and UUIDs."
 
 let private consume =
     command "cat consume" "Consume records and print them to standard output, in offset order within each partition." {
@@ -253,8 +268,8 @@ let private consume =
             switch "--details" "Print each record's position, time, key, headers and value on separate lines."
         and! separator = flag "--key-separator" "text" "Print the key and this text before each value. Alias: -K."
         and! nullValue = flag "--null-value" "text" "The text to print for a null key or value. [default: nothing]"
-        and! decode = switch "--decode" "Deserialize keys and values that have a schema, and print them as JSON."
-        and! readable = switch "--readable" "Like --decode, with human-readable decimals, dates, times and UUIDs."
+        and! decode = decode
+        and! readable = readable
         and! registry = Connection.registry
         let isTable = columns.IsGiven || csv.IsGiven
         let isCsv = csv.IsGiven || (isTable && format.One = Some "csv")
@@ -371,4 +386,57 @@ let private resend =
         "tansu cat resend orders -p 1 --from 42 --until 43 --to orders-dlt --execute"
     ]
 
-let all = [ produce; consume; resend ]
+/// Binds a function that makes the `KeyTask`, for a topic and its keys.
+let private keys (purpose: string) =
+    flags {
+        let! names = arguments [ "topic", "The topic."; "key", purpose ]
+        and! base64 = switch "--base64" "Each key is its stored bytes in Base64, and no schema is used."
+
+        return
+            fun () ->
+                let topic = theOnly "topic" (Array.truncate 1 names)
+                let keys = named "key" names[1..]
+
+                for key in keys do
+                    if base64.IsGiven && not (Buffers.Text.Base64.IsValid(key.AsSpan())) then
+                        refuse $"'{key}' is not Base64"
+
+                { KeyTopic = topic; WantedKeys = keys; AreBase64 = base64.IsGiven }
+    }
+
+let private get =
+    command "cat get" "Print the latest value of a key, from whichever partition has it." {
+        let! keys = keys "The key as text, or as JSON if it has a schema."
+        and! json = jsonFor "Print the whole record as a JSON object."
+        and! decode = decode
+        and! readable = readable
+        and! registry = Connection.registry
+        let key = keys ()
+        theOnly "key" key.WantedKeys |> ignore
+
+        let printing = {
+            allValues [| key.KeyTopic |] with
+                IsJson = json.IsGiven
+                Decodes = decode.IsGiven || registry.IsGiven || readable.IsGiven
+                IsReadable = readable.IsGiven
+        }
+
+        return GetKey(key, printing)
+    }
+    |> examples [
+        "tansu cat get prices sku-7"
+        """tansu cat get customers '{"id":7}' --decode"""
+    ]
+
+let private delete =
+    command "cat delete" "Delete keys of a compacted topic, with a tombstone in each partition that has them." {
+        let! keys = keys "The key as text, or as JSON if it has a schema; may be repeated."
+        and! ifExists = switch "--if-exists" "Do not fail if the topic has no such key."
+        and! _ = Connection.registry
+        and! _ = Connection.json
+        return DeleteKeys(keys (), ifExists.IsGiven)
+    }
+    |> irreversible
+    |> examples [ "tansu cat delete customers anna bert --dry-run" ]
+
+let all = [ produce; consume; get; delete; resend ]

@@ -25,6 +25,8 @@ let sections () = [
         "topic delete-records", "Delete old records, or empty a topic"
         "cat produce", "Produce records from standard input"
         "cat consume", "Consume and print records"
+        "cat get", "Print the latest value of a key"
+        "cat delete", "Delete keys of a compacted topic"
         "cat resend", "Resend dead letters or other records to a topic"
     ]
     "Consumer groups and transactions",

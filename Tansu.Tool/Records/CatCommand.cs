@@ -29,7 +29,7 @@ internal static class CatCommand
     /// <param name="input">The records to write.</param>
     /// <param name="output">Gets the records that were read.</param>
     /// <param name="errors">Gets failures, and the number of written records.</param>
-    /// <param name="cancellationToken">Stops the command, which is not a failure.</param>
+    /// <param name="cancellationToken">Stops the command, which fails only `cat get`.</param>
     /// <returns>The exit code: 0 for success, 1 if anything failed.</returns>
     public static async Task<int> RunAsync(
         ClientSettings settings,
@@ -53,7 +53,7 @@ internal static class CatCommand
                     var command = new ProduceCommand(client, produce.Item, input, errors)
                     {
                         Encoders = encoders,
-                        FollowsTopicHash = true,
+                        ChecksHash = true,
                         ConfiguredPartitioner =
                             protection.Properties?["partitioner"] ?? protection.Properties?["topic.partitioner"],
                     };
@@ -72,6 +72,15 @@ internal static class CatCommand
                     }
 
                     return 0;
+                case ClientTask.GetKey get:
+                    using (var registry = Registries.ClientOf(settings))
+                    {
+                        var report = new CommandOutput(TextWriter.Null, errors, json: false);
+                        await new KeyCommands(client, registry, get.key, report)
+                            .GetAsync(get.printing, output, errors, cancellationToken).ConfigureAwait(false);
+                        return report.HasFailed ? 1 : 0;
+                    }
+
                 default:
                     throw new ArgumentOutOfRangeException(nameof(task));
             }
@@ -83,7 +92,7 @@ internal static class CatCommand
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
-            return 0;
+            return task.IsGetKey ? 1 : 0;
         }
         catch (IOException closed) when (SystemErrors.IsBrokenPipe(closed))
         {

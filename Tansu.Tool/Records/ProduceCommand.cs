@@ -23,14 +23,14 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     private readonly LineReport _report = new(task.Lines, errors) { FileName = WholeFile.NameOf(task) };
     private long _oldestOpen;
     private TopicLimits _limits = TopicLimits.Unknown;
-    private KeyPlacer? _placeKey;
+    private KeyPartitioner? _partitioner;
     private int _inTurn;
 
     /// <summary>Encode the JSON of keys and of values; null for those that have no subject.</summary>
     public (RecordEncoder? Keys, RecordEncoder? Values) Encoders { get; init; }
 
-    /// <summary>Whether keys join their earlier records in a compacted topic, instead of following a hash.</summary>
-    public bool FollowsTopicHash { get; init; }
+    /// <summary>Whether a hash that the user has not named is checked against a compacted topic.</summary>
+    public bool ChecksHash { get; init; }
 
     /// <summary>The `partitioner` in the client's properties, which counts as it does for kcat.</summary>
     public string? ConfiguredPartitioner { get; init; }
@@ -38,10 +38,8 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     /// <summary>Called before each read of the input, which is one line at a terminal.</summary>
     public Action? Prompt { get; init; }
 
-    private bool MayFollowTopic => FollowsTopicHash && task.Partitioner is null or Kcat;
-
-    // A value is sent before later lines are read, and must lie where their tombstones go.
-    private bool MayDelete => task.IsJson || task.NullValue is not null;
+    private bool IsHashAssumed =>
+        ChecksHash && (task.Partitioner is null || (task.Partitioner is Kcat && ConfiguredPartitioner is null));
 
     private KeyHash Hash => task.Partitioner switch
     {
@@ -77,7 +75,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         }
 
         _limits = await TopicLimits.ReadAsync(client, task.Topic, cancellationToken);
-        _placeKey = PlacerOf(producer.PartitionCount);
+        _partitioner = new(client, task.Topic, producer.PartitionCount, Hash, IsHashAssumed && _limits.IsCompacted);
         var isWhole = false;
         KafkaClientException? failure = null;
         try
@@ -122,14 +120,6 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
 
         return isWritten;
     }
-
-    private KeyPlacer PlacerOf(int count) => MayFollowTopic && _limits.IsCompacted
-        ? new KeyPlacement(client, task.Topic, count, searches: true, KeyScanLimits.OfCommand)
-        {
-            Usual = Hash,
-            YieldsToQuota = !MayDelete,
-        }.PlaceAsync
-        : KeyPlacement.By(Hash, count);
 
     private async Task<bool> EndTransactionAsync(RecordProducer producer, bool isCommit)
     {
@@ -247,6 +237,13 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
 
     private async ValueTask AppendAsync(RecordProducer producer, ParsedRecord record)
     {
+        if (record is { Value: null, Key: not null, KeyAmbiguity: { } reason } && _limits.MayBeCompacted)
+        {
+            _report.Refuse($"the tombstone could miss its key, since {reason}; use `tansu cat delete`, which finds "
+                + "the stored bytes");
+            return;
+        }
+
         var partition = await PartitionOfAsync(record, producer.PartitionCount);
         if (partition >= producer.PartitionCount)
         {
@@ -308,7 +305,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         {
             { Partition: >= 0 } when task.KeepsPartitions => record.Partition,
             _ when task.Partition >= 0 => task.Partition,
-            { Key: { } key } => Noted(await _placeKey!(key, CancellationToken.None), record),
+            { Key: { } key } => Noted(await _partitioner!.PartitionOfAsync(key, CancellationToken.None), record),
             // Records of one partition stay together, and so keep their order.
             { Partition: >= 0 } => record.Partition % partitionCount,
             _ => _inTurn % partitionCount,
@@ -322,19 +319,19 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         return partition;
     }
 
-    private int Noted(KeyPlace place, ParsedRecord record)
+    private int Noted(int partition, ParsedRecord record)
     {
-        if (place.Note is not null)
+        if (_partitioner!.Note is { } note)
         {
-            _report.Note(place.Note);
+            _report.Note(note);
         }
-        else if (record.Value is null && MayFollowTopic && _limits == TopicLimits.Unknown)
+        else if (record.Value is null && IsHashAssumed && _limits == TopicLimits.Unknown)
         {
             _report.Note($"the topic's configuration cannot be read, so tombstones follow {Hash.Name}, and may "
                 + "miss their keys; specify the partitioner to choose the hash");
         }
 
-        return place.Partition;
+        return partition;
     }
 
     private ProducerBatch Open(int partition)

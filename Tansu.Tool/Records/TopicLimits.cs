@@ -14,6 +14,9 @@ internal sealed record TopicLimits(int MaxMessageBytes, long? RetentionMs)
     /// <summary>Whether the topic is known to be compacted.</summary>
     public bool IsCompacted { get; private init; }
 
+    /// <summary>Whether the topic is compacted, or the user may not know.</summary>
+    public bool MayBeCompacted => IsCompacted || RetentionMs is null;
+
     /// <summary>Reads a topic's limits.</summary>
     public static async Task<TopicLimits> ReadAsync(KafkaClient client, string topic, CancellationToken token)
     {

@@ -54,10 +54,9 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
             using var registry = RecordFilter.NeedsDecoder(task.Selection) ? Registries.ClientOf(settings) : null;
             var decoder = RecordFilter.DecoderOf(task.Selection, registry, client, TextWriter.Null);
             await using var writer = new ResendWriter(client);
-            var resender = new Resender(client, writer.WriteAsync, (topic, count, isCompacted) =>
-                task.Partitioner is { } partitioner
-                    ? KeyPlacement.By(KeyHash.Named(partitioner), count)
-                    : new KeyPlacement(client, topic, count, isCompacted, KeyScanLimits.OfCommand).PlaceAsync)
+            var hash = task.Partitioner is { } name ? KeyHash.Named(name) : null;
+            var resender = new Resender(client, writer.WriteAsync, (topic, count) =>
+                new(client, topic, count, hash ?? KeyHash.Java, checks: hash is null))
             {
                 SkipsRejected = task.SkipsRejected,
             };

@@ -12,25 +12,22 @@ namespace Tansu.Tool.Resending;
 /// <exception cref="KafkaClientException">Any batch has failed.</exception>
 internal delegate Task BatchWriter(string topic, ProducerBatch[] batches);
 
-/// <summary>Chooses how a topic's keys are placed.</summary>
-internal delegate KeyPlacer KeyPlacerFactory(string topic, int partitionCount, bool isCompacted);
-
 /// <summary>A topic that gets records, and their numbers.</summary>
-internal sealed record ResendTarget(string Topic, int PartitionCount, int BatchBytes, KeyPlacer Place)
+internal sealed record ResendTarget(string Topic, int PartitionCount, int BatchBytes, KeyPartitioner Keys)
 {
     public long Planned { get; set; }
 
     public long Resent { get; set; }
 
     /// <summary>The remarks about the partitions of keys.</summary>
-    public SortedSet<string> Notes { get; } = new(StringComparer.Ordinal);
+    public string[] Notes => Keys.Note is { } note ? [note] : [];
 }
 
 /// <summary>
 /// Resends records for the command line and the console. A step is acknowledged before the next one begins, so only
 /// the last step can leave gaps between the sent records.
 /// </summary>
-internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerFactory placerOf)
+internal sealed class Resender(KafkaClient client, BatchWriter write, Func<string, int, KeyPartitioner> partitionerOf)
 {
     /// <summary>Half of the default `max.message.bytes`.</summary>
     private const int MaxBatchBytes = 512 * 1024;
@@ -60,7 +57,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
     public int RejectedCount => _rejected.Count;
 
     /// <summary>Counts records for the preview, and checks that their targets exist. No topic is created.</summary>
-    /// <exception cref="KafkaClientException">A target does not exist, or the user may not see it.</exception>
+    /// <exception cref="KafkaClientException">A target is missing or hidden, or follows another hash.</exception>
     public async Task PlanAsync(IReadOnlyList<RecordCopy> records, CancellationToken cancellationToken)
     {
         KeepRejections(records);
@@ -71,8 +68,8 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
             {
                 var all = await new TypedNames(client, TextWriter.Null).PartitionsAsync([topic], [], cancellationToken);
                 var limits = await TopicLimits.ReadAsync(client, topic, cancellationToken);
-                var placer = placerOf(topic, all.Count, limits.IsCompacted);
-                target = new(topic, all.Count, Math.Min(MaxBatchBytes, limits.MaxMessageBytes / 2), placer);
+                var keys = partitionerOf(topic, all.Count);
+                target = new(topic, all.Count, Math.Min(MaxBatchBytes, limits.MaxMessageBytes / 2), keys);
                 _targets.Add(topic, target);
             }
 
@@ -139,13 +136,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
         {
             json.WriteString("topic", target.Topic);
             json.WriteNumber("records", target.Planned);
-            json.WriteStartArray("notes");
-            foreach (var note in target.Notes)
-            {
-                json.WriteStringValue(note);
-            }
-
-            json.WriteEndArray();
+            json.WriteStrings("notes", target.Notes);
         });
         json.WriteObjects("rejected", _rejected, one =>
         {
@@ -156,21 +147,9 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, KeyPlacerF
     }
 
     private static async ValueTask<int> PartitionOfAsync(
-        RecordCopy record, ResendTarget target, CancellationToken token)
-    {
-        if (record.PartitionAmong(target.PartitionCount) is { } partition)
-        {
-            return partition;
-        }
-
-        var place = await target.Place(record.Key.GetValueOrDefault(), token);
-        if (place.Note is not null)
-        {
-            target.Notes.Add(place.Note);
-        }
-
-        return place.Partition;
-    }
+        RecordCopy record, ResendTarget target, CancellationToken token) =>
+        record.PartitionAmong(target.PartitionCount)
+        ?? await target.Keys.PartitionOfAsync(record.Key.GetValueOrDefault(), token);
 
     private void KeepRejections(IEnumerable<RecordCopy> records) => _rejected.AddRange(
         from one in records where one.IsRejected select (one.SourcePartition, one.Offset, one.Rejection!));

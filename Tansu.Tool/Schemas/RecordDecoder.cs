@@ -47,6 +47,12 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     /// <summary>Whether keys need the registry. An 8-byte number can look like a key with a schema's id.</summary>
     public bool RequiresKeySchemas { get; init; } = true;
 
+    /// <summary>The schema of the last key or value that was decoded.</summary>
+    public Schema? LastSchema { get; private set; }
+
+    /// <summary>The first reason why data with a schema was left undecoded; null if none was.</summary>
+    public string? FirstProblem { get; private set; }
+
     /// <summary>A schema that the record needs and that has not been fetched; null for none.</summary>
     public NamedSchema? Missing(string topic, in Record record) =>
         (DecodesKeys ? Missing(topic, record, isKey: true) : null)
@@ -120,6 +126,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
             problem ??= misfit;
         }
 
+        FirstProblem ??= problem;
         if (problem is not null && _noted.Count < MaxNotes && _noted.Add(problem))
         {
             errors.WriteLine(
@@ -157,6 +164,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         {
             json.ResetWrittenCount();
             framing.Decode(schema, json, isReadable, hasAllFields);
+            LastSchema = schema;
             return null;
         }
         catch (SchemaException misfit)
@@ -216,6 +224,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         }
         catch (Exception failure) when (failure is KafkaClientException or SchemaException)
         {
+            FirstProblem ??= failure.Message;
             errors.WriteLine($"note: data of subject {subject.Name} may be printed undecoded: {failure.Message}");
         }
 

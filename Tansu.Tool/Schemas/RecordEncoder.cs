@@ -17,6 +17,15 @@ internal sealed class RecordEncoder(string subject, int? id, Schema schema, bool
     // A schema decides how deep its data may be. A union or a list adds levels to their JSON.
     private static readonly JsonDocumentOptions Deep = new() { MaxDepth = 4 * Schema.MaxDepth };
 
+    /// <summary>The reason why an equal key may be stored with other bytes; null if none is known.</summary>
+    public string? Ambiguity { get; private init; }
+
+    /// <summary>Returns the <see cref="Ambiguity"/> of a subject's keys, by its latest version.</summary>
+    public static string? AmbiguityOf(string subject, int version, string format) =>
+        version > 1 ? $"subject {subject} has several versions, which encode a key differently"
+        : format == "JSON" ? $"subject {subject} is a JSON Schema, and producers format JSON differently"
+        : null;
+
     /// <summary>Fetches the schemas of the subjects that a task names.</summary>
     /// <exception cref="KafkaClientException">The registry fails, or lacks a subject.</exception>
     public static async Task<(RecordEncoder? Keys, RecordEncoder? Values)> OpenAsync(
@@ -41,7 +50,10 @@ internal sealed class RecordEncoder(string subject, int? id, Schema schema, bool
                 var references = await registry.ReferencesAsync(latest, cancellationToken);
                 var schema = SchemaFormats.ParseStored(latest.Format, latest.Text, references);
                 var ofTopic = await TopicSubject.ReadAsync(admin, task.Topic, isKey, cancellationToken);
-                return new(subject, ofTopic.IsUnframed ? null : latest.Id, schema, isKey);
+                return new(subject, ofTopic.IsUnframed ? null : latest.Id, schema, isKey)
+                {
+                    Ambiguity = AmbiguityOf(subject, latest.Version, schema.Format),
+                };
             }
             catch (SchemaException invalid)
             {

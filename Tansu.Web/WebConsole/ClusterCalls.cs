@@ -92,6 +92,7 @@ internal sealed class ClusterCalls(
             ("GET", "/api/records") => Pieces().ReadOneAsync,
             ("GET", "/api/pieces") => Pieces().ReadManyAsync,
             ("GET", "/api/download") => Pieces().DownloadAsync,
+            ("POST", "/api/find-key") => Pieces().FindKeyAsync,
             ("POST", "/api/records") => (_, token) => Writing().WriteAsync(schemas, token),
             (_, "/api/resend") => (_, token) => Writing().ResendAsync(Pieces(), token),
             ("GET", "/api/subjects") => (_, _) => schemas.WriteSubjectsAsync(request, answer.Json),

@@ -8,6 +8,7 @@ using Tansu.Engine;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Schemas;
+using Tansu.Tool.Schemas;
 using Tansu.Tool.Terminal;
 using Tansu.Web.Http;
 using Tansu.Web.SchemaApi;
@@ -133,8 +134,7 @@ internal sealed class ConsoleSchemas(
             id = version.Id;
         }
 
-        // Defaults can make a datum of megabytes from a short text, so a large schema encodes in a turn.
-        Workspace.Use(Math.Min(schema.HeapBytes * text.Length / 16, Schemas.Work.StepBytes), "The record");
+        CountEncoding(schema, text.Length);
         try
         {
             using var document = JsonDocument.Parse(text);
@@ -146,6 +146,18 @@ internal sealed class ConsoleSchemas(
             var name = subject is null ? $"schema {id}" : $"the schema of {subject}";
             throw new FormatException($"{name} needs JSON: {malformed.Message}", malformed);
         }
+    }
+
+    /// <summary>Counts memory before an encoding. Defaults can make a datum of megabytes from a short text.</summary>
+    public void CountEncoding(Schema schema, int textLength) =>
+        Workspace.Use(Math.Min(schema.HeapBytes * textLength / 16, Schemas.Work.StepBytes), "The record");
+
+    /// <inheritdoc cref="RecordEncoder.AmbiguityOf"/>
+    public async Task<string?> AmbiguityOfAsync(string subject)
+    {
+        var (state, version) = await VersionAsync(subject, Registry.Latest);
+        var content = await Schemas.ContentAsync(state, version.SchemaGuid);
+        return RecordEncoder.AmbiguityOf(subject, version.Number, content.Format);
     }
 
     private string? NamedSubjectOf(string topic, string part) =>

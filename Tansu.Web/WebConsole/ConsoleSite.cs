@@ -37,7 +37,7 @@ internal sealed class ConsoleSite(
         "GET PATCH /api/quotas /api/configs",
         "GET /api/top /api/cost",
         "GET DELETE /api/connections /api/group /api/groups",
-        "POST /api/empty",
+        "POST /api/empty /api/find-key",
         "POST DELETE /api/login");
 
     public HttpMemory Memory => memory;

@@ -14,6 +14,7 @@ internal static class LargeInputs
         "small-zeros" => Bytes($"[{Repeat("0", 32_000)}]"),
         "too-long" => new byte[4 << 20],
         "empty-objects" => Bytes($"{{'value':'[{Repeat("{}", 20_000)}]'}}"),
+        "long-key" => Bytes($"{{'key':'[{Repeat("{}", 20_000)}]'}}"),
         "metadata-zeros" => Contract($"[{Repeat("0", 1_000_000)}]"),
         "metadata-objects" => Contract($"[{Repeat("{}", 40_000)}]"),
         "avro" => Schema("AVRO", AvroRecord(24_000, static at => $"{{'name':'field_{at}','type':'string'}}")),

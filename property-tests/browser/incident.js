@@ -108,8 +108,7 @@ async function deletions(user) {
     await press('Produce a record');
     await type('Key', 'anna');
     await page.getByLabel('Tombstone').check();
-    // The newest records have no keys, so the console cannot find the topic's hash.
-    await page.locator('dialog').getByLabel('Partition').fill('0');
+    await page.locator('dialog').getByLabel('Partition', { exact: true }).fill('0');
     await check(user, 'tombstone');
     await press('Produce');
     await press('Send');

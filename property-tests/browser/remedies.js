@@ -72,34 +72,72 @@ async function typeTombstone({ page, press, type }, topic, key) {
     await press('Send');
 }
 
-// The first key of `regions` lies in two partitions, so the console must ask for one.
-async function tombstones(user, producer) {
-    const { page, see, press, type } = user;
-    const keys = indexes(2000).map(n => `customer-${n}`);
-    const placed = partitionOf => keys.map(key => ({ key, value: 'v', partition: partitionOf(key) }));
-    await producer.send({ topic: 'customers', messages: placed(byLibrdkafka) });
-    for (const key of keys.slice(0, 3)) {
-        await typeTombstone(user, 'customers', key);
-        await page.locator('.record', { hasText: new RegExp(`ago${byLibrdkafka(key)}:\\d+${key}null$`) }).waitFor();
-    }
-    await see(/^Keys are partitioned by CRC-32/);
+const lastValues = async (user, topic) => [...new Map((await stored(user, topic))
+    .map(one => [`${one.partition}:${one.key ?? one.keyBase64}`, one.value])).values()];
 
-    const binary = { key: Buffer.from([0xff, 0, 1]), value: 'binary', partition: 4 };
-    const elsewhere = { key: keys[0], value: 'v', partition: 3 };
-    await producer.send({ topic: 'regions', messages: [...placed(() => 4), binary, elsewhere] });
-    await typeTombstone(user, 'regions', keys[0]);
-    await see(/^The key's partition is unknown/);
-    await check(user, 'unknown');
+async function otherHash(user, producer) {
+    const { page, see, press } = user;
+    const keys = indexes(30).map(n => `k${n}`);
+    const messages = keys.map(key => ({ key, value: 'v', partition: byLibrdkafka(key) }));
+    await producer.send({ topic: 'customers', messages });
+    await typeTombstone(user, 'customers', keys[0]);
+    await see(/specify the partitioner crc32, which fits/);
     await press('Cancel');
-    await type('Partition', '4');
+    await page.getByLabel('Partitioner').selectOption('crc32');
+    await check(user, 'partitioner');
     await press('Produce');
     await press('Send');
-    await page.locator('.record', { hasText: /4:2001customer-0null$/ }).waitFor();
-    await page.locator('.record > summary', { hasText: 'binary' }).press('Enter');
+    await page.locator('.record', { hasText: new RegExp(`ago${byLibrdkafka(keys[0])}:\\d+k0null$`) }).waitFor();
+
+    await page.goto('/#records?name=orders');
+    await see('50 records');
+    await resendAll(user, 'customers');
+    await see(/specify the partitioner crc32, which fits/);
+    assert.equal((await stored(user, 'customers')).length, 31);
+    await page.getByLabel('Partitioner').selectOption('crc32');
+    await press('Show preview');
+    await press('Resend');
+    await see(/^59 of 59 records resent.$/);
+    await press('Close');
+    assert.equal((await lastValues(user, 'customers')).length, 30);
+}
+
+// The key lies in three partitions, by two versions of its schema. One partition needs several pieces.
+async function deletion(user, producer) {
+    const { page, see, row, press } = user;
+    const headers = { 'X-Tansu-Token': (await (await page.request.get('/api/session')).json()).token };
+    const post = (path, data) => page.request.post(`/api/${path}`, { headers, data });
+    const produce = record => post('records?topic=regions&keySubject=regions-key', { key: '{"id":"a"}', ...record });
+    const filler = indexes(30).map(n => ({ key: `${n}`, value: 'x'.repeat(20_000), partition: 1 }));
+    for (const [doc, partitions] of [['first', [1, 3]], ['second', [3, 4]]]) {
+        const schema = JSON.stringify({ type: 'record', name: 'K', doc, fields: [{ name: 'id', type: 'string' }] });
+        assert.ok((await post('subject?subject=regions-key', { schema })).ok());
+        for (const message of filler) await producer.send({ topic: 'regions', messages: [message] });
+        for (const partition of partitions) assert.ok((await produce({ value: doc, partition })).ok());
+    }
+    assert.ok((await produce({ key: '{"id":"b"}', value: 'kept', partition: 3 })).ok());
+    assert.equal((await produce({ value: null, partition: 3 })).status(), 409);
+    await producer.send({ topic: 'regions', messages: [{ key: Buffer.from([0xff, 0]), value: 'raw', partition: 0 }] });
+
+    for (const [partition, last] of [[4, '1 30'], [0, '0 0']]) {
+        await page.goto(`/#record?name=regions&partition=${partition}&offset=0`);
+        await see(`Partition ${partition}, offset 0`);
+        await press('Delete this key');
+        await press('Find the key');
+        await row(last);
+        await check(user, 'delete');
+        await press('Send');
+        await see(`Partition ${partition}, offset 1`);
+    }
+    const params = { topic: 'regions', partition: 1, from: 61 };
+    assert.equal((await (await page.request.get('/api/records', { params })).json()).records[0].value, null);
+    assert.deepEqual((await lastValues(user, 'regions')).filter(value => value?.length < 10), ['kept']);
+    await page.goto('/#record?name=regions&partition=3&offset=0');
+    await see('Partition 3, offset 0');
     await press('Delete this key');
-    await check(user, 'delete');
-    await press('Send tombstone');
-    await page.locator('.record', { hasText: /4:2002bytes ff 00 01null$/ }).waitFor();
+    await press('Find the key');
+    await see('The key is already deleted');
+    await press('Cancel');
 }
 
 async function hits(user, producer) {
@@ -176,6 +214,6 @@ exports.remedies = async user => {
     ];
     await admin.createTopics({ topics: topics.map(topic => ({ ...topic, numPartitions: PARTITIONS })) });
     await producer.connect();
-    for (const job of [rejected, onlyHeaders, tombstones, hits, missing]) await job(user, producer, admin);
+    for (const job of [rejected, onlyHeaders, otherHash, deletion, hits, missing]) await job(user, producer, admin);
 };
 exports.remedies.zone = 'Europe/Berlin';

@@ -11,6 +11,9 @@ internal sealed class ParsedRecord
     /// <summary>The key, or null.</summary>
     public ReadOnlyMemory<byte>? Key { get; set; }
 
+    /// <summary>The reason why an equal key may be stored with other bytes; null if none is known.</summary>
+    public string? KeyAmbiguity { get; set; }
+
     /// <summary>The value, or null.</summary>
     public ReadOnlyMemory<byte>? Value { get; set; }
 
@@ -27,6 +30,7 @@ internal sealed class ParsedRecord
     public void Clear()
     {
         Key = null;
+        KeyAmbiguity = null;
         Value = null;
         Headers.Clear();
         Partition = NotGiven;

@@ -69,6 +69,7 @@ internal sealed class RecordJsonReader(RecordTimes times)
         if (reader.ValueTextEquals("key"u8))
         {
             record.Key = Keys is null ? ReadBytes(ref reader, line) : Keys.Encode(ReadJson(ref reader, line));
+            record.KeyAmbiguity = Keys?.Ambiguity;
             _isKeyEncoded = true;
         }
         else if (reader.ValueTextEquals("keyBase64"u8))

@@ -94,6 +94,7 @@ internal sealed class RecordLines
         record.Key = _key is null ? default(ReadOnlyMemory<byte>?) : _key;
         record.Value = OrNull(_separator is null ? line : TakeKey(line, record));
         record.Key = _keys is null ? record.Key : _keys.Encode(record.Key);
+        record.KeyAmbiguity = _keys?.Ambiguity;
         record.Value = _values is null ? record.Value : _values.Encode(record.Value);
         _keys?.RemoveHeaders(record.Headers);
         _values?.RemoveHeaders(record.Headers);

@@ -49,6 +49,11 @@ export const rowButton = (text, what, onclick, kind = '') =>
 export const choice = (label, name, options) => element('label', label,
     element('select', { name, ariaLabel: label }, options.map(([value, text]) => element('option', { value }, text))));
 
+export const partitionerChoice = () => choice('Partitioner', 'partitioner', [
+    ['', "murmur2, if the topic's newest keys agree"],
+    ['murmur2', 'murmur2 (Java)'], ['crc32', 'crc32 (librdkafka)'], ['fnv1a', 'fnv1a (Sarama)'],
+]);
+
 // Shows a form's field and lets it count, or neither.
 export function reveal(input, isShown) {
     input.disabled = input.parentNode.hidden = !isShown;

@@ -1,6 +1,6 @@
 // Produces a new record, or an edited copy of a stored one.
 import { change, get } from './api.js';
-import { agree, ask, check, choice, element, field, fill, note, reveal } from './elements.js';
+import { agree, ask, check, choice, element, field, fill, note, partitionerChoice, reveal } from './elements.js';
 import { bytes } from './format.js';
 import { pairs } from './topics.js';
 
@@ -70,7 +70,7 @@ function followKey(form, original, partition) {
 
 // Turns the form into a request. A key or value that was not edited keeps its stored bytes.
 function requestOf(form, topic, originals, storedHeaders) {
-    const parameters = { topic };
+    const parameters = { topic, partitioner: form.partitioner.value || undefined };
     const record = { partition: form.partition.value, headers: headersOf(form.headers.value, storedHeaders) };
     for (const [index, part] of PARTS.entries()) {
         const original = originals[index];
@@ -113,17 +113,20 @@ export function write(topic, onWritten, stored, decoded) {
             name: 'headers', placeholder: 'source=console', rows: headers.length > 1 ? 4 : 2,
             value: headers.map(headerLine).join('\n'),
         }, 'textarea'),
-        field('Partition',
-            { name: 'partition', type: 'number', min: 0, placeholder: 'by key', value: stored?.partition ?? '' }),
+        element('div.row',
+            field('Partition',
+                { name: 'partition', type: 'number', min: 0, placeholder: 'by key', value: stored?.partition ?? '' }),
+            partitionerChoice()),
     ], 'Produce', async ({ key, tombstone }) => {
         await loading;
         const request = requestOf(form, topic, originals, headers);
         const produce = () => change('POST', 'records', ...request).then(onWritten);
         if (!tombstone) return produce();
         agree('Send a tombstone?',
-            [note(`In a compacted topic, this deletes all earlier records with the key ${key}.`)],
+            [note(`In a compacted topic, this deletes the earlier records with the key ${key} in one partition. `,
+                'To delete a key from all partitions, open its record and choose "Delete this key".')],
             'Send', () => produce().then(() => form.parentNode.close()));
-        // The form stays open, since the broker may ask for the partition.
+        // The form stays open, since the broker may ask for the partitioner.
         return false;
     });
     if (stored) followKey(form, originals[0], stored.partition);

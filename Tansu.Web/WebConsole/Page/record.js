@@ -1,6 +1,7 @@
 // Shows one record: as a line that opens to its key, value and headers, and as a page of its own.
-import { change, get } from './api.js';
-import { agree, button, card, choice, copyButton, element, fill, link, note, problem, unbroken } from './elements.js';
+import { get } from './api.js';
+import { deleteKey } from './deleting.js';
+import { button, card, choice, copyButton, element, fill, link, note, problem, unbroken } from './elements.js';
 import { clickable, withField } from './fields.js';
 import { bytes, exactTime, hex, number, readCommand, sentence, time } from './format.js';
 import { fromFirstHit, marked } from './hits.js';
@@ -165,17 +166,6 @@ export async function firstOffset(topic, partition, from) {
 
 const resendOne = (topic, { partition, offset }) => resend('Resend a record',
     `Copies offset ${offset} of partition ${partition}.`, { topic }, [{ partition, from: offset, to: offset + 1 }]);
-
-// Takes the key's stored bytes and partition, since the page may show it decoded, and producers differ in their hashes.
-const deleteKey = (topic, { partition, offset, headers }, onWritten) => agree('Delete this key?', [
-    note(`Sends a tombstone with the key of offset ${offset} to partition ${partition}. `,
-        'In a compacted topic, this deletes all earlier records with that key.'),
-], 'Send tombstone', async () => {
-    const key = await (await get('download', { topic, partition, offset, part: 'key' })).arrayBuffer();
-    const keyBase64 = btoa(Array.from(new Uint8Array(key), byte => String.fromCharCode(byte)).join(''));
-    const ofSchema = headers.filter(header => header.key === '__key_schema_id');
-    onWritten(await change('POST', 'records', { topic }, { keyBase64, value: null, partition, headers: ofSchema }));
-});
 
 // Makes a function that tells whether a topic is compacted. It asks once, and says yes to a user who may not know.
 export function compactionOf(topic) {

@@ -1,6 +1,6 @@
 // Resends records to a topic piece by piece, after a preview.
 import { change, get } from './api.js';
-import { agree, ask, check, element, field, note } from './elements.js';
+import { agree, ask, check, element, field, note, partitionerChoice } from './elements.js';
 import { counted, number, sentence } from './format.js';
 import { address } from './place.js';
 import { table } from './tables.js';
@@ -26,7 +26,6 @@ const rejections = rejected => element('div.banner.warning.stack.tight',
 // A resend after its preview. It keeps its ranges, so that it can continue after a stop or a failure.
 class Resending {
     #resent = 0;
-    #notes = new Set();
 
     constructor(query, ranges, counts) {
         Object.assign(this, { query, ranges, counts });
@@ -51,9 +50,8 @@ class Resending {
 
     async #send(range) {
         try {
-            const { next, resent, targets } = await change('POST', 'resend', { ...this.query, ...range });
+            const { next, resent } = await change('POST', 'resend', { ...this.query, ...range });
             this.#resent += resent;
-            for (const text of targets.flatMap(target => target.notes)) this.#notes.add(text);
             return { next, text: `${this.#status}. Cancel stops.` };
         } catch (error) {
             // A failed request may have sent some records, which must not be sent again.
@@ -70,8 +68,7 @@ class Resending {
         if (left.length === 0) {
             const [topic] = this.counts.keys();
             const show = async () => { location.hash = address('records', topic); };
-            const notes = [...this.#notes].map(text => note(sentence(text)));
-            agree('Resent', [element('p', `${this.#status}.`), ...notes], 'Show records', show, 'Close');
+            agree('Resent', [element('p', `${this.#status}.`)], 'Show records', show, 'Close');
             return;
         }
         const { rejected = [], possibleDuplicates = 1000 } = failure?.answer ?? {};
@@ -97,16 +94,18 @@ class Resending {
 async function preview(query, ranges, line) {
     const counts = new Map();
     const empty = [];
+    const notes = new Set();
     await walk(copyOf(ranges), line, async range => {
         const { next, targets, rejected } = await get('resend', { ...query, ...range }).catch(error => {
             if (!error.answer?.rejected) throw new Error(withoutFlags(error.message));
             return error.answer;
         });
         for (const { topic, records } of targets) counts.set(topic, (counts.get(topic) ?? 0) + records);
+        for (const text of targets.flatMap(target => target.notes)) notes.add(text);
         empty.push(...rejected);
         return { next, text: 'Counting…' };
     });
-    return { counts, empty };
+    return { counts, empty, notes };
 }
 
 // Asks for the target, and counts the records that the query finds in the ranges.
@@ -117,15 +116,20 @@ export function resend(heading, selection, query, ranges) {
             "and Spring's retry count starts again."),
         field('Target topic',
             { name: 'target', placeholder: 'the original topic in the headers', autocapitalize: 'none' }),
+        partitionerChoice(),
         line,
-    ], 'Show preview', async ({ target }) => {
+    ], 'Show preview', async ({ target, partitioner }) => {
         const targeted = { decode: true, readable: true, ...query, target: target.trim() || undefined };
-        const { counts, empty } = await preview(targeted, ranges, line);
+        const { counts, empty, notes } =
+            await preview({ ...targeted, partitioner: partitioner || undefined }, ranges, line);
         if (!line.isConnected) return;
         if (counts.size === 0) throw new Error(empty[0]?.reason ?? 'no record matches, or it was deleted');
-        new Resending(targeted, without(ranges, empty), counts).confirm('Preview', [
+        // The preview has checked the hash, so no later piece can be rejected for it.
+        const checked = { ...targeted, partitioner: partitioner || 'murmur2' };
+        new Resending(checked, without(ranges, empty), counts).confirm('Preview', [
             note(`Nothing has changed yet. The records also stay in ${query.topic}, and later ones are not included.`),
             table([...counts], '', { 'Target topic': ([topic]) => topic, '#Records': [([, count]) => count, number] }),
+            [...notes].map(text => note(sentence(text))),
             empty.length > 0 && [element('p', `This skips ${counted(empty.length, 'record')}:`), rejections(empty)],
         ], 'Resend');
     });

@@ -5,6 +5,7 @@ using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
 using Tansu.Tool.Records;
 using Tansu.Tool.Resending;
+using Tansu.Tool.Terminal;
 using Tansu.Web.Http;
 
 namespace Tansu.Web.WebConsole;
@@ -111,6 +112,38 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
         return skipped > 0 ? throw ConsoleException.TooLarge() : next >= data.LastStableOffset ? range.To : next;
     }
 
+    /// <summary>Looks up the stored key of the request's body in a piece of one partition.</summary>
+    public async Task FindKeyAsync(KafkaClient client, CancellationToken cancellationToken)
+    {
+        var range = RangeFrom("from") with { To = request.Number("to", 0, long.MaxValue) };
+        var lookup = new KeyLookup([await WantedKeyAsync()]) { OnEncode = schemas.CountEncoding };
+        var scan = new RecordScan(request, answer.Json, schemas, new(maxBytes, PieceBytes, PieceAnswerBytes), lookup);
+        using var reply = await FetchAsync(client, [range], PieceBytes, PieceBytes, cancellationToken);
+        var data = PartitionsOf(reply.Message)[0];
+        var (next, skipped) = await scan.ScanAsync(range, data, 1, cancellationToken);
+        if (range.From >= data.LastStableOffset && range.From < Math.Min(range.To, data.HighWatermark))
+        {
+            throw new ConsoleException(ConsoleException.Refused,
+                $"an open transaction hides records of partition {range.Partition}: try again when it has ended");
+        }
+
+        answer.Json.WriteNumber("next",
+            skipped > 0 ? throw ConsoleException.TooLarge() : next >= data.HighWatermark ? range.To : next);
+        answer.Json.WriteBoolean("undecoded", scan.HasUndecodedKeys);
+        answer.Json.WriteStrings("similar", lookup.SimilarKeys);
+        answer.Json.WriteObjects("found", lookup.Found, found =>
+        {
+            answer.Json.WriteNumber("offset", found.Offset);
+            answer.Json.WriteBoolean("hasValue", found.HasValue);
+            answer.Json.WriteBase64String("keyBase64", found.Key);
+            answer.Json.WriteObjects("headers", found.Headers, header =>
+            {
+                answer.Json.WriteString("key", header.Key.Span);
+                answer.Json.WriteBase64String("valueBase64", header.Value.GetValueOrDefault().Span);
+            });
+        });
+    }
+
     /// <summary>Answers the stored bytes of a record's key or value as a file.</summary>
     public async Task DownloadAsync(KafkaClient client, CancellationToken cancellationToken)
     {
@@ -155,6 +188,33 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
         }
 
         return partitions;
+    }
+
+    private async Task<WantedKey> WantedKeyAsync()
+    {
+        var parsed = new ParsedRecord();
+        new RecordJsonReader(new RecordTimes(isRaw: true, static _ => { })).Read(request.Body, parsed);
+        var key = parsed.Key ?? throw new FormatException("the body needs key or keyBase64");
+
+        // Only a batch can hold the headers of a record, which may name the key's schema.
+        var batch = new RecordBatchBuilder();
+        batch.Append(0, key, null, [.. parsed.Headers]);
+        using var records = new RecordReader(batch.Build());
+        var decoder = new ShownFields(schemas, _topic, maxBytes, isReadable: true) { HasAllFields = true };
+        var shown = new ShownField(key);
+        while (schemas.IsInUse && !TryDecode())
+        {
+            await decoder.Awaited!.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        var text = shown.DecodedBy is null ? key.Span : JsonTokens.TextOf(shown.Bytes.GetValueOrDefault().Span);
+        return new(key.ToArray(), text.ToArray());
+
+        bool TryDecode()
+        {
+            var reader = records.GetEnumerator();
+            return reader.MoveNext() && decoder.TryDecode(reader.Current, isKey: true, out shown);
+        }
     }
 
     // Returns the ranges that have records, of which the fetch has brought none.

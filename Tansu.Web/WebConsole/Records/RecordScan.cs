@@ -3,6 +3,7 @@ using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec.Messages;
 using Tansu.Codec.Records;
+using Tansu.Schemas;
 using Tansu.Tool.Records;
 using Tansu.Web.Http;
 
@@ -19,7 +20,9 @@ internal readonly record struct ScanLimits(int BatchBytes, int ScannedBytes, int
 /// <param name="json">Gets the records, and the offset at which to go on.</param>
 /// <param name="schemas">The schemas of keys and values.</param>
 /// <param name="limits">The limits for all partitions together.</param>
-internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, ConsoleSchemas schemas, ScanLimits limits)
+/// <param name="lookup">Gets the key of each match, in place of the JSON; null for none.</param>
+internal sealed class RecordScan(
+    HttpRequest request, Utf8JsonWriter json, ConsoleSchemas schemas, ScanLimits limits, KeyLookup? lookup = null)
 {
     private const int MaxSearchBytes = 256;
 
@@ -34,7 +37,7 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
 
     private readonly RecordJson _writer = new(json, (int)request.Number("bytes", 0, 128 * 1024, 2048));
     private readonly long _limit = request.Number("limit", 1, 500, 100);
-    private readonly FieldFormat _keyFormat = FieldFormats.Parse(request, "keyAs");
+    private readonly FieldFormat _keyFormat = lookup is null ? FieldFormats.Parse(request, "keyAs") : FieldFormat.Auto;
     private readonly FieldFormat _valueFormat = FieldFormats.Parse(request, "valueAs");
     private readonly TextSearch _search =
         (request.Parameter("search") ?? "") is var search && Encoding.UTF8.GetByteCount(search) <= MaxSearchBytes
@@ -44,7 +47,7 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
     private readonly ShownFields? _decoder = schemas.IsInUse
         ? new(schemas, request.Required("topic"), limits.BatchBytes, IsReadable(request))
         {
-            HasAllFields = ScanFields.AreAskedBy(request),
+            HasAllFields = lookup is not null || ScanFields.AreAskedBy(request),
         }
         : null;
 
@@ -62,6 +65,9 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
 
     /// <summary>Gets each match as it is stored, in place of the JSON. The bytes are valid during the call.</summary>
     public Action<Record, CompressionCodec>? OnMatch { get; init; }
+
+    /// <summary>Whether the lookup got a key that appears to have a schema, but was not decoded.</summary>
+    public bool HasUndecodedKeys { get; private set; }
 
     /// <summary>Whether the request has had its share of work, so that no further partition is begun.</summary>
     public bool IsSpent => IsFull || _scannedBytes + (_passedBytes / PassedFactor) >= limits.ScannedBytes;
@@ -92,9 +98,9 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
         (_next, _to, _recordsLeft, _skipped) = (range.From, range.To, maxMatches, 0);
         _source = new(_source.Topic, range.Partition);
         Scan(data);
-        while (_decoder?.Awaited is { } lookup)
+        while (_decoder?.Awaited is { } schema)
         {
-            await lookup.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await schema.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
             _decoder.Awaited = null;
             Scan(data);
@@ -175,6 +181,13 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
             return true;
         }
 
+        if (lookup is not null)
+        {
+            lookup.Take(_source.Partition, record, key.DecodedBy, key.Bytes.GetValueOrDefault());
+            HasUndecodedKeys |= key is { Bytes: not null, DecodedBy: null } && HasKeySchema(record);
+            return true;
+        }
+
         _recordsLeft--;
         if (OnMatch is not null)
         {
@@ -194,6 +207,10 @@ internal sealed class RecordScan(HttpRequest request, Utf8JsonWriter json, Conso
 
         return true;
     }
+
+    // Small binary numbers look like the id 0, which no registry gives.
+    private bool HasKeySchema(in Record record) => schemas.UnframedSubjectOf(_source.Topic, isKey: true) is not null
+        || (Framing.TryRead(record, isKey: true, out var framing) && framing is not { Id: <= 0, SchemaGuid: null });
 
     /// <summary>Puts a key or value into its format; false if the scan has to wait for a schema first.</summary>
     private bool TryShow(in Record record, bool isKey, out ShownField shown)

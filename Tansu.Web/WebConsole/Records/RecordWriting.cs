@@ -16,10 +16,6 @@ internal sealed class RecordWriting(
     LocalConnection connection, HttpRequest request, JsonAnswer answer, ConsoleAudit audit, int maxBytes)
 {
     private const short LastVersionWithNames = 12;
-    private const int SearchBytes = 16 * 1024 * 1024;
-
-    /// <summary>The search for keys leaves most of the request's timeout for writing.</summary>
-    private static readonly TimeSpan SearchTime = TimeSpan.FromSeconds(4);
 
     private readonly KafkaClient _client = connection.Client;
 
@@ -43,7 +39,15 @@ internal sealed class RecordWriting(
 
         record.Key = await EncodeAsync("key", record.Key);
         record.Value = await EncodeAsync("value", record.Value);
-        var (partition, note, _) = await PlaceAsync(topic, record, cancellationToken);
+        if (record is { Key: not null, Value: null } && request.Parameter("keySubject") is { } keySubject
+            && await schemas.AmbiguityOfAsync(keySubject) is { } reason
+            && (await TopicLimits.ReadAsync(_client, topic, cancellationToken)).MayBeCompacted)
+        {
+            throw new ConsoleException(ConsoleException.Conflict, $"the tombstone could miss its key, since {reason}; "
+                + "search for the key and choose \"Delete this key\", or use `tansu cat delete`");
+        }
+
+        var (partition, note) = await PlaceAsync(topic, record, cancellationToken);
         var timestampMs = record.TimestampMs != ParsedRecord.NotGiven
             ? record.TimestampMs
             : _client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds();
@@ -72,9 +76,7 @@ internal sealed class RecordWriting(
         var resender = new Resender(
             _client,
             (topic, batches) => connection.RunApartAsync(() => ProduceAsync(topic, batches, token)),
-            (topic, count, isCompacted) => executes
-                ? PlacerOf(topic, count, isCompacted, piece.Select(static record => record.Key.GetValueOrDefault()))
-                : KeyPlacement.By(KeyHash.Java, count));
+            PartitionerOf);
         await resender.PlanAsync(piece, token);
         var output = answer.AsOutput();
         try
@@ -118,45 +120,34 @@ internal sealed class RecordWriting(
         });
     }
 
-    private async Task<KeyPlace> PlaceAsync(string topic, ParsedRecord record, CancellationToken token)
+    private async Task<(int Partition, string? Note)> PlaceAsync(
+        string topic, ParsedRecord record, CancellationToken token)
     {
         var count = (await _client.MetadataAsync([topic], token)).Topic(topic).Partitions.Length;
         if (record.Partition != ParsedRecord.NotGiven)
         {
-            return new(record.Partition);
+            return (record.Partition, null);
         }
 
-        if (record.Key is not { } key)
-        {
-            return new(Random.Shared.Next(count));
-        }
-
-        var searches = record.Value is null || (await TopicLimits.ReadAsync(_client, topic, token)).IsCompacted;
-        var place = await PlacerOf(topic, count, searches, [key])(key, token);
-        return record.Value is not null || !place.IsDoubtful ? place : throw new ConsoleException(
-            ConsoleException.Conflict,
-            "the key's partition is unknown, because the key lies in several, or was not found in a large topic that "
-            + "follows no single hash: specify the partition, or search for the key and choose \"Delete this key\"");
+        var keys = PartitionerOf(topic, count);
+        return (record.Key is { } key ? await keys.PartitionOfAsync(key, token) : Random.Shared.Next(count), keys.Note);
     }
 
-    private KeyPlacer PlacerOf(string topic, int count, bool searches, IEnumerable<ReadOnlyMemory<byte>> keys)
-    {
-        var limits = new KeyScanLimits(SearchBytes, SearchTime, maxBytes) { RunFetch = FetchApartAsync };
-        return request.Parameter("partitioner") is { } partitioner
-            ? KeyPlacement.By(KeyHash.Named(partitioner), count)
-            : new KeyPlacement(_client, topic, count, searches, limits, keys).PlaceAsync;
-    }
+    private KeyPartitioner PartitionerOf(string topic, int count) => request.Parameter("partitioner") is { } name
+        ? new(_client, topic, count, KeyHash.Named(name), checks: false)
+        : new(_client, topic, count, KeyHash.Java, checks: true) { MaxBatchBytes = maxBytes, RunCheck = CheckAsync };
 
-    private async Task FetchApartAsync(Func<Task> fetch)
+    private async Task CheckAsync(Func<Task> check)
     {
         try
         {
-            await connection.RunApartAsync(fetch);
+            await connection.RunApartAsync(check);
         }
-        catch (ConsoleException failure)
+        catch (Exception failure) when (failure is KafkaClientException or ConsoleException)
         {
-            // A batch that is too large for the console ends the search, but not the request.
-            throw new KafkaClientException(failure.Message, isRetriable: false);
+            throw new ConsoleException(ConsoleException.Conflict, failure is ConsoleException
+                ? "the topic's newest records are too large to sample: specify the partitioner with their hash"
+                : failure.Message.Replace("--partitioner", "the partitioner", StringComparison.Ordinal));
         }
     }
 

@@ -11,7 +11,11 @@ namespace Tansu.Web.WebConsole;
 /// <param name="Bytes">The JSON of a decoded field, or else the field itself.</param>
 /// <param name="SchemaId">The id of the field's schema; null without one.</param>
 /// <param name="Problem">The reason why the field is not decoded by that schema; null if it is.</param>
-internal readonly record struct ShownField(ReadOnlyMemory<byte>? Bytes, int? SchemaId = null, string? Problem = null);
+internal readonly record struct ShownField(ReadOnlyMemory<byte>? Bytes, int? SchemaId = null, string? Problem = null)
+{
+    /// <summary>The schema that has decoded the field; null if none has.</summary>
+    public Schema? DecodedBy { get; init; }
+}
 
 /// <summary>Finds the schemas for one piece of a partition, and decodes its fields within a budget.</summary>
 /// <param name="schemas">The registry.</param>
@@ -93,7 +97,7 @@ internal sealed class ShownFields(ConsoleSchemas schemas, string topic, int maxB
             var bytes = MemoryCost.OfReading(found.Schema, framing.Datum, framing.IsFramed) + (6L * payload.Length);
             Workspace.Use(bytes, "The record");
             framing.Decode(found.Schema, buffer, isReadable, HasAllFields);
-            return new ShownField(buffer.ToArray(), found.Id);
+            return new ShownField(buffer.ToArray(), found.Id) { DecodedBy = found.Schema };
         }
         catch (Exception failure) when (failure is SchemaException or ConsoleException or WorkTooLargeException)
         {

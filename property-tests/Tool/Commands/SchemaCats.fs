@@ -80,6 +80,61 @@ let private keys (scene: Scene) =
 
     Expect.equal (scene.Ok @"consume copy --format %k=%v\n") [ "'a'={'id':1}"; "'b'=" ] "the copy, with its tombstone"
 
+/// Each format stores one key by two versions, of which the second has a further field.
+let private deletions (scene: Scene) =
+    let avro fields =
+        "{'type':'record','name':'K','fields':[{'name':'id','type':'string'}"
+        + fields
+        + "]}"
+
+    let proto fields =
+        "syntax = 'proto3'; message K { string id = 1;" + fields + " }"
+
+    for file, flags, first, second, zone in
+        [
+            "k.avsc", [], avro "", avro ",{'name':'zone','type':'string','default':'eu'}", "eu"
+            "k.proto", [], proto "", proto " string zone = 2;", ""
+            "k.json", [ "--type"; "json" ], "{'type':'object'}", "{'type':'object','title':'K'}", null
+        ] do
+        let topic = file.Replace('.', '-')
+        let produce = $"produce {topic} --key-subject {topic}-key -K = --null-value -"
+        scene.Tool $"topic create {topic} -p 3 -c cleanup.policy=compact" |> ignore
+
+        for schema, value in [ first, "old"; second, "new" ] do
+            scene.Register($"{topic}-key", file, schema, flags)
+
+            scene.Ok($"{produce} -p 1", "{'id':'a'}=" + value + "\n{'id':'b'}=kept\n")
+            |> ignore
+
+        let rejected = scene.Cat($"{produce} --registry {scene.Url}", "{'id':'a'}=-\n")
+        Expect.equal rejected.ExitCode 1 "a tombstone by the latest version"
+        Expect.stringContains rejected.Error "tansu cat delete" "the way out"
+        let key = "{\t\"id\":\"a\"}"
+        Expect.equal (scene.Ok $"get {topic} {key}") [ "new" ] topic
+
+        let delete key =
+            scene.Tool $"cat delete {topic} {key} --registry {scene.Url}"
+
+        if not (isNull zone) then
+            let other = "{\"zone\":\"us\",\"id\":\"b\"}"
+            Expect.stringContains (delete $"{other} --if-exists") "has other fields" "a similar key is only reported"
+
+        Expect.equal (delete key) "" "no remark"
+
+        let last =
+            scene.Cat($"consume {topic} --json", "").Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
+            |> Array.map (fun line -> string (JsonNode.Parse(line).["key"]), string (JsonNode.Parse(line).["value"]))
+            |> Map.ofArray
+
+        Expect.equal (List.sort (List.ofSeq last.Values)) [ ""; ""; "kept"; "kept" ] $"{topic}: by stored bytes"
+
+    scene.Ok("produce k-avsc --json -p 0", "{'keyBase64':'AAAAAGMC','value':'v'}")
+    |> ignore
+
+    let unknown = scene.Cat($"get k-avsc x --registry {scene.Url}", "")
+    Expect.stringContains unknown.Error "may hide a match (the registry has no schema 99)" "an undecodable key"
+    Expect.equal (scene.Cat("get k-avsc AAAAAGMC --base64", "").Output) "v\n" "by its bytes"
+
 let private mixed (scene: Scene) =
     use http = new HttpClient()
 
@@ -214,5 +269,5 @@ let tests =
 
         let scene = Scene(scratch, broker)
 
-        for step in [ formats; keys; mixed; contexts; failures; unframed ] do
+        for step in [ formats; keys; mixed; contexts; failures; unframed; deletions ] do
             step scene

@@ -143,6 +143,7 @@ let private calls = [
     "GET /api/records?topic=t&partition=0&from=0&to=9&limit=5&bytes=100&search=v", ""
     "GET /api/pieces?topic=t&ranges=0.0.9_1.0.9&keyAs=uuid&valueAs=integer&search=V&ignoreCase=true", ""
     "GET /api/download?topic=t&partition=0&offset=0&part=key", ""
+    "POST /api/find-key?topic=t&partition=0&from=0&to=9", """{"key":"k"}"""
     "POST /api/resend?topic=t&partition=0&from=0&to=1&target=t", ""
     "GET /api/config-plan?topic=t&name=retention.ms&value=3d", ""
     "GET /api/lags?topic=t&after=a&count=1", ""

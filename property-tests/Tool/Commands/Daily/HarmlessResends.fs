@@ -219,41 +219,6 @@ let private onlyHeaders (user: User, _) =
     let headers = user.Read "orders -o 3 -n 1 --format %h"
     Expect.equal headers "kafka_original-topic=orders,kafka_original-partition=0,kafka_original-offset=1" "no attempts"
 
-let private hashes (user: User, bootstrap: string) =
-    let keys = List.init 30 (fun number -> $"customer-{number}")
-    let tombstones = keys |> List.map (fun key -> $"{{'key':'{key}','value':null}}")
-    user.Run "topic create deletions"
-    user.Write("deletions", tombstones)
-
-    for partitioner in [ "consistent_random"; "fnv1a"; "murmur2" ] do
-        user.Run $"topic create {partitioner} -p 6 -c cleanup.policy=compact"
-
-        let config =
-            Dictionary(dict [ "bootstrap.servers", bootstrap; "partitioner", partitioner ])
-
-        use producer = Confluent.Kafka.ProducerBuilder<string, string>(config).Build()
-
-        for key in keys do
-            producer.Produce(partitioner, Confluent.Kafka.Message<string, string>(Key = key, Value = "profile"))
-
-        Expect.equal (producer.Flush patience) 0 "produced"
-        user.Write(partitioner, tombstones)
-        Expect.equal (resend user $"deletions --to {partitioner}").ExitCode 0 "resent"
-        let places = values user $"{partitioner} --format %%k:%%p\\n" |> List.countBy id
-        Expect.equal (List.map snd places) (List.replicate 30 3) $"{partitioner}: the tombstones join their keys"
-
-    // CRC-32 puts this key into partition 3, and murmur2 into another.
-    user.Run "topic create stray -p 6 -c cleanup.policy=compact"
-    user.Run "topic create fresh -p 6"
-    user.Cat("produce stray -K: -p 3", [ "a:first" ]) |> ignore
-    user.Write("stray", tombstones @ [ "{'key':'a','value':null}" ])
-    user.Write("fresh", tombstones)
-
-    let placesIn (topic: string) =
-        values user $"{topic} --format %%k:%%p\\n" |> List.sort
-
-    Expect.equal (placesIn "stray") ([ "a:3"; "a:3" ] @ placesIn "fresh") "one key does not change the hash"
-
 let private counts (user: User, _) =
     user.Run "topic create source -p 8"
     user.Run "topic create target"
@@ -323,7 +288,6 @@ let tests =
                 "a portion may start at a marker or in a gap, but no record replaces an aborted one", portions
                 "a search with a count gives up the order of partitions only after a long read", search
                 "letters that have only headers are not sent, and Spring's attempts are dropped", onlyHeaders
-                "tombstones follow the hash that librdkafka has used for the topic", hashes
                 "a count picks the same records as in cat consume", counts
                 "SIGHUP leaves the resume point in a file", hangUp
             ] do

@@ -1,15 +1,14 @@
-/// Records join the earlier records of their keys, whichever clients have written the topic.
+/// Keys follow one hash or are rejected, and `cat get` and `cat delete` find them wherever they lie.
 module Tansu.PropertyTests.CommandLine.KeyPlaces
 
 open System
 open System.Text
-open System.Threading
 open Expecto
 open Tansu.Client
-open Tansu.Tool.Records
 open Tansu.PropertyTests
 open Tansu.PropertyTests.EndToEnd.RealBroker
 open Tansu.PropertyTests.CommandLine.Resends
+open Tansu.PropertyTests.CommandLine.Running
 
 let private named (prefix: string) (count: int) =
     List.init count (fun number -> $"{prefix}-{number}")
@@ -37,199 +36,176 @@ let private hashed (hash: KeyHash) (key: string) =
 let private placed hash (keys: string list) =
     List.sort [ for key in keys -> key, hashed hash key ]
 
-/// A key that Java and librdkafka put into different partitions.
-let private placedDifferently (prefix: string) =
-    named prefix 20
-    |> List.find (fun key -> hashed KeyHash.Java key <> hashed KeyHash.Librdkafka key)
+let private cat (bootstrap: string) (line: string) (input: string) =
+    (Cats.cat bootstrap input (words line)).Result
 
-let private twoFamilies (user: User, _) =
-    let manual, before, after =
-        named "manual" 20, named "before" 3000, named "after" 3000
-
-    create user "t"
-    write user "t --partitioner crc32" "v" before |> ignore
-    Expect.equal (write user "t --partitioner murmur2" "v" manual) "20 records written\n" "no note for a given hash"
-    write user "t --partitioner consistent_random" "v" after |> ignore
-
-    // The newest records are then only tombstones.
-    for keys in [ after; before; manual ] do
-        write user "t" "" keys |> ignore
-
-    Expect.equal (live user "t") [] "each tombstone has reached its key"
-    Expect.stringContains (write user "t" "v" (manual @ named "new" 20)) "partitioned by CRC-32" "the note"
-
-    let expected =
-        placed KeyHash.Java manual @ placed KeyHash.Librdkafka (named "new" 20)
-
-    Expect.equal (live user "t") expected "deleted keys return, and new ones follow the majority"
-
+let private hashes (user: User, bootstrap: string) =
+    let keys = named "key" 30
     user.Run "topic create deletions"
-    write user "deletions" "" (List.map fst expected) |> ignore
-    Expect.equal (user.Resend "deletions --to t --execute").ExitCode 0 "resent"
-    Expect.equal (live user "t") [] "resent tombstones reach their keys too"
+    write user "deletions" "" keys |> ignore
 
-    user.Run "topic create plain -p 6"
-    Expect.equal (user.Resend "t --search manual --to plain --partitioner fnv1a --execute").ExitCode 0 "resent"
-    Expect.equal (live user "plain") [] "in order"
-    write user "plain" "v" manual |> ignore
-    Expect.equal (live user "plain") (placed KeyHash.Java manual) "without compaction, cat produce keeps murmur2"
-    let places = (user.Read "plain --key manual-0 --format %p\\n").Split '\n'
-    Expect.contains places (string (hashed KeyHash.Sarama "manual-0")) "the resend has used its partitioner"
+    for partitioner, hash in
+        [
+            "consistent_random", KeyHash.Librdkafka
+            "fnv1a", KeyHash.Sarama
+            "murmur2", KeyHash.Java
+        ] do
+        let topic, flag = hash.Name, $"--partitioner {hash.Name}"
+        create user topic
 
-let private severalPlaces (user: User, _) =
-    create user "t"
-    let keys = named "key" 50
-    Expect.equal (write user "t" "v" keys + write user "t" "v" keys) "50 records written\n50 records written\n" "quiet"
-    user.Run "topic alter t --partitions 7 --execute"
-    write user "t" "" keys.Tail |> ignore
-    Expect.equal (live user "t") (placed KeyHash.Java [ keys.Head ]) "keys are found after partitions were added"
-    write user "t -p 6" "v" [ keys.Head ] |> ignore
-    Expect.stringContains (write user "t" "" [ keys.Head ]) "several partitions" "the note"
-    write user "t" "" [ keys.Head ] |> ignore
-    Expect.equal (live user "t") [] "the second tombstone reaches the other value"
+        let config =
+            Collections.Generic.Dictionary(dict [ "bootstrap.servers", bootstrap; "partitioner", partitioner ])
 
-let private limited (user: User, bootstrap: string) =
-    let value = String('v', 1000)
-    let keys = named "key" 6000
-    create user "mixed"
-    create user "java"
-    write user "java" value keys |> ignore
+        use producer = Confluent.Kafka.ProducerBuilder<string, string>(config).Build()
 
-    create user "crc"
-    write user "crc --partitioner crc32" value keys |> ignore
-    create user "moved"
+        for key in keys do
+            producer.Produce(topic, Confluent.Kafka.Message<string, string>(Key = key, Value = "v"))
 
-    for hash in [ "crc32"; "murmur2" ] do
-        write user $"moved --partitioner {hash}" value keys |> ignore
+        Expect.equal (producer.Flush patience) 0 "produced"
 
-    for index, some in List.indexed (List.chunkBySize 100 keys) do
-        let hash = if index % 2 = 0 then "crc32" else "murmur2"
-        write user $"mixed --partitioner {hash}" value some |> ignore
-
-    let address = BrokerAddress("127.0.0.1", int (Array.last (bootstrap.Split ':')))
-
-    let client = new KafkaClient(ClientOptions(BootstrapServers = [| address |]))
-
-    /// Returns the places of all keys, and the number of fetches.
-    let placeBy usual topic (searchBytes: int64) (wanted: string list) =
-        let fetches = ref 0
-
-        let counted (fetch: Func<Tasks.Task>) =
-            fetches.Value <- fetches.Value + 1
-            fetch.Invoke()
-
-        let limits =
-            KeyScanLimits(searchBytes, patience, 1 <<< 20, RunFetch = Func<_, _> counted)
-
-        let bytes = [ for key in wanted -> ReadOnlyMemory(Encoding.UTF8.GetBytes key) ]
-        let placement = KeyPlacement(client, topic, 6, true, limits, bytes, Usual = usual)
-
-        let places = [
-            for key in bytes -> placement.PlaceAsync(key, CancellationToken.None).AsTask().Result
+        let attempts () = [
+            cat bootstrap $"produce {topic} -k key-0" "new"
+            user.Resend $"deletions --to {topic} --execute"
         ]
 
-        places, fetches.Value
+        let expectRejected () =
+            let before = user.Read $"{topic} --format %%o"
 
-    let place = placeBy KeyHash.Java
+            for ran in attempts () do
+                Expect.equal ran.ExitCode 1 ran.Error
+                Expect.stringContains ran.Error $"specify {flag}, which fits" "the way out"
 
-    try
-        let homes = Map.ofList (live user "mixed")
-        let places, _ = place "mixed" (64L <<< 20) keys
-        Expect.equal (List.map (fun (one: KeyPlace) -> one.Partition) places) [ for key in keys -> homes[key] ] "found"
-        let places, fetches = place "mixed" 300_000L keys
-        // The fetches of a sample depend on the sizes of the batches.
-        let sampling topic wanted = snd (place topic 0L wanted)
-        Expect.isLessThan (fetches - sampling "mixed" keys) 6 "the limit ends the search"
+            Expect.equal (user.Read $"{topic} --format %%o").Length before.Length "nothing is written"
 
-        let missed =
-            List.zip keys places
-            |> List.filter (fun (key, one) -> one.Partition <> homes[key])
+        if hash = KeyHash.Java then
+            Expect.all (attempts ()) (fun ran -> ran.ExitCode = 0) "murmur2 needs no flag"
+        else
+            expectRejected ()
+            Expect.equal (user.Resend $"deletions --to {topic} {flag} --execute").ExitCode 0 "resent"
+            write user $"{topic} {flag}" "" (named "gone" 1000) |> ignore
+            // The newest records are now only tombstones.
+            expectRejected ()
 
-        Expect.isNonEmpty missed "the limit hides some keys"
-        Expect.all missed (fun (_, one) -> one.IsDoubtful && not (isNull one.Note)) "no miss is silent"
-        let places, fetches = place "java" (64L <<< 20) keys
-        Expect.all places (fun one -> isNull one.Note && not one.IsDoubtful) "murmur2 needs no note"
-        Expect.equal fetches (sampling "java" keys) "and no search"
-        Expect.equal (placeBy KeyHash.Librdkafka "java" (64L <<< 20) keys) (places, fetches) "nor does it for -P"
+        Expect.isEmpty (live user topic) "each tombstone has reached its key"
 
-        let agreed =
-            keys
-            |> List.filter (fun key -> hashed KeyHash.Java key = hashed KeyHash.Librdkafka key)
+    user.Run "topic alter murmur2 --partitions 7 --execute"
+    Expect.stringContains (cat bootstrap "produce murmur2 -k a" "v").Error "Partitions were added" "no hash fits"
+    Expect.equal (user.Resend "crc32 --to crc32 --search key- --execute").ExitCode 0 "a known origin needs no hash"
 
-        let _, fetches = place "crc" (64L <<< 20) agreed
-        Expect.equal fetches (sampling "crc" agreed) "no search where murmur2 and the vote agree"
+    user.Run "topic create plain -p 6"
+    write user "plain --partitioner crc32" "v" keys |> ignore
+    Expect.equal (write user "plain" "v" keys) "30 records written\n" "without compaction, cat produce takes no sample"
 
-        for searchBytes in [ 2_000_000L; 64L <<< 20 ] do
-            let places, _ = place "moved" searchBytes keys
-
-            Expect.equal
-                [ for one in places -> one.Partition, one.IsDoubtful ]
-                [ for key in keys -> hashed KeyHash.Java key, false ]
-                "after a change of the hash, keys join their current values"
-    finally
-        client.DisposeAsync().AsTask().Wait()
-
-let private underQuota (user: User, _) =
+/// A throttled fetch has no records, like one of an empty topic.
+let private underQuota (user: User, bootstrap: string) =
     create user "t"
 
-    write user "t --partitioner crc32" (String('v', 1000)) (named "old" 30_000)
+    write user "t --partitioner crc32" (String('v', 1000)) (named "old" 3000)
     |> ignore
 
-    user.Run "quota set --user default consumer_byte_rate=200000"
-    let key = placedDifferently "new"
-    let notes = user.Cat("produce t -K=", [ $"{key}=v" ]).Error
-    Expect.stringContains notes "a limited search" "the search ends early"
-    user.Run "quota delete --user default consumer_byte_rate"
-    Expect.contains (live user "t") (key, hashed KeyHash.Librdkafka key) "the key follows the sample"
+    user.Run "quota set --user default consumer_byte_rate=20000"
 
-let private grownUnderQuota (user: User, _) =
+    for key in named "new" 4 do
+        Expect.stringContains (cat bootstrap $"produce t -k {key}" "v").Error "--partitioner" "rejected"
+
+/// Random records in random partitions, of which some lie before the first windows of the search.
+let private lookups (user: User, bootstrap: string) =
+    let random = Random 161
+    let keys = named "key" 24
     create user "t"
-    let keys = named "old" 6000
-    write user "t" (String('v', 1000)) keys |> ignore
-    user.Run "topic alter t --add-partitions 3"
-    user.Run "quota set --user default consumer_byte_rate=500000"
-    let deleted = keys |> List.chunkBySize 100 |> List.map List.head
-    write user "t" "" deleted |> ignore
-    user.Run "quota delete --user default consumer_byte_rate"
-    Expect.equal (List.map fst (live user "t")) (List.sort (List.except deleted keys)) "the remaining keys"
 
-let private hiddenUnderQuota (user: User, _) =
-    let value, hidden = String('v', 1000), named "java" 30
+    let records = [
+        for number in 0..29_999 do
+            // A key's records thin out toward the end, and timestamps are in no order.
+            let isWanted = random.Next(1 + number / 20) < 2
+
+            let key =
+                if isWanted then
+                    keys[random.Next keys.Length]
+                else
+                    $"other-{number}"
+
+            let value = if random.Next 4 = 0 then "null" else $"'{number}'"
+            key, random.Next 6, value, 1_700_000_000_000L + int64 (number + random.Next 3000)
+    ]
+
+    user.Write(
+        "t",
+        [
+            for key, partition, value, time in records ->
+                $"{{'key':'{key}','partition':{partition},'value':{value},'timestamp':{time}}}"
+        ]
+    )
+
+    for wanted in keys do
+        let last =
+            records
+            |> List.filter (fun (key, _, _, _) -> key = wanted)
+            |> List.rev
+            |> List.distinctBy (fun (_, partition, _, _) -> partition)
+
+        let _, _, value, _ =
+            last |> List.maxBy (fun (_, partition, _, time) -> time, partition)
+
+        let ran = cat bootstrap $"get t {wanted}" ""
+        let expected = if value = "null" then 1, "" else 0, value.Trim '\'' + "\n"
+        Expect.equal (ran.ExitCode, ran.Output) expected $"{wanted}: {ran.Error}"
+
+        let remains =
+            value = "null" && List.exists (fun (_, _, value, _) -> value <> "null") last
+
+        Expect.equal (ran.Error.Contains "an older value remains") remains ran.Error
+
+    let before = live user "t"
+    let deleted = List.take 12 keys
+
+    let delete (flags: string) =
+        (run bootstrap (words $"cat delete t {flags}" @ deleted)).Result
+
+    Expect.equal ((delete "--dry-run").ExitCode, live user "t") (0, before) "a dry run"
+    let ran = delete "absent"
+    Expect.equal ran.ExitCode 1 ran.Error
+    Expect.stringContains ran.Error "topic t has no key absent" "a missing key"
+    Expect.equal (live user "t") (before |> List.filter (fun (key, _) -> not (List.contains key deleted))) "the rest"
+    let again = delete "absent --if-exists"
+    Expect.equal again.ExitCode 0 again.Error
+    Expect.stringContains again.Output "The key key-0 is already deleted." "a second run"
+
+    user.Run "topic create plain"
+    Expect.stringContains (run bootstrap (words "cat delete plain k")).Result.Error "is not compacted" "no effect"
+
+let private transactions (user: User, bootstrap: string) =
     create user "t"
-    write user "t --partitioner crc32" value (named "first" 4000) |> ignore
-    write user "t --partitioner murmur2" value hidden |> ignore
-    write user "t --partitioner crc32" value (named "last" 12_000) |> ignore
-    user.Run "quota set --user default consumer_byte_rate=700000"
 
-    let lines =
-        [ for key in named "new" 20 @ hidden -> $"{key}=v" ]
-        @ [ for key in hidden -> $"{key}=" ]
+    let config =
+        Confluent.Kafka.ProducerConfig(
+            BootstrapServers = bootstrap,
+            TransactionalId = "x",
+            TransactionTimeoutMs = 900_000
+        )
 
-    user.Cat("produce t -K= --null-value ", lines) |> ignore
-    user.Run "quota delete --user default consumer_byte_rate"
-    Expect.isEmpty (live user "t" |> List.filter (fun (key, _) -> List.contains key hidden)) "live keys"
+    use producer = Confluent.Kafka.ProducerBuilder<string, string>(config).Build()
+    producer.InitTransactions patience
+    producer.BeginTransaction()
+    write user "t -p 0" "v" [ "k" ] |> ignore
 
-/// The search's time suffices for the one partition in which the key can hide, but not for all six.
-/// Returns the live places of the key after a value, or a tombstone for an empty one, was resent.
-let private resendUnderQuota (user: User) (key: string) (resent: string) =
-    let value = String('v', 1000)
-    create user "t"
-    write user "t --partitioner crc32" value (named "first" 42_000) |> ignore
-    write user "t --partitioner murmur2" value [ key ] |> ignore
-    write user "t --partitioner crc32" value (named "last" 18_000) |> ignore
-    user.Run "topic create parked"
-    write user "parked" resent [ key ] |> ignore
-    user.Run "quota set --user default consumer_byte_rate=700000"
-    Expect.equal (user.Resend "parked --to t --execute").ExitCode 0 "resent"
-    user.Run "quota delete --user default consumer_byte_rate"
-    live user "t" |> List.filter (fst >> (=) key)
+    for partition in 0..1 do
+        let target =
+            Confluent.Kafka.TopicPartition("t", Confluent.Kafka.Partition partition)
 
-let private resentValue (user: User, _) =
-    let key = placedDifferently "java"
-    Expect.equal (resendUnderQuota user key "v") (placed KeyHash.Java [ key ]) "the key's values"
+        producer.Produce(target, Confluent.Kafka.Message<string, string>(Key = "k"))
 
-let private resentTombstone (user: User, _) =
-    Expect.isEmpty (resendUnderQuota user (placedDifferently "java") "") "the key's values"
+    producer.Flush patience |> ignore
+    write user "t -p 1" "hidden" [ "k" ] |> ignore
+    let got = cat bootstrap "get t k" ""
+    Expect.equal got.Output "v\n" "the committed value"
+    Expect.stringContains got.Error "open transaction" "the note"
+    let ran = (run bootstrap (words "cat delete t k --timeout-ms 3000")).Result
+    Expect.equal ran.ExitCode 1 ran.Error
+    Expect.stringContains ran.Error "an open transaction hides records" "the reason"
+    producer.AbortTransaction patience
+    user.Run "cat delete t k"
+    Expect.isEmpty (live user "t") "an aborted tombstone does not count"
 
 let private asKcat (user: User, bootstrap: string) =
     use scratch = new Scratch()
@@ -249,38 +225,19 @@ let private asKcat (user: User, bootstrap: string) =
 
     create user "java"
     write user "java" "v" keys |> ignore
-    user.Cat("-P -t java -K =", lines) |> ignore
-    Expect.equal (live user "java") (placed KeyHash.Java keys) "keys of a compacted topic join their records"
-
-let private full () =
-    let index = KeyIndex(2, null)
-    let onlyOne = KeyIndex(2, [ ReadOnlyMemory(BitConverter.GetBytes 999_999) ])
-
-    for number in 0..999_999 do
-        if index.IsFull then
-            failtest $"full after {number} keys"
-
-        index.AddValue(1, ReadOnlySpan(BitConverter.GetBytes number))
-        onlyOne.AddValue(1, ReadOnlySpan(BitConverter.GetBytes number))
-
-    Expect.equal (index.IsFull, onlyOne.IsFull) (true, false) "only kept keys count"
-    Expect.equal (onlyOne.HomesOf(ReadOnlySpan(BitConverter.GetBytes 999_999))) [| KeyHome(1, true) |] "the wanted key"
+    let ran = cat bootstrap "-P -t java -K =" (String.concat "\n" lines)
+    Expect.stringContains ran.Error "specify --partitioner murmur2" "a compacted topic of another hash"
+    Expect.equal (live user "java") (placed KeyHash.Java keys) "no key has a second value"
 
 let tests =
     testList "partitions of keys" [
-        Tier.all (testCase "the index of keys is bounded" full)
-
         for tier, name, check in
             [
-                Tier.ci, "keys of two client families stay in their partitions", twoFamilies
+                Tier.ci, "a topic of another hash is rejected with the partitioner that fits", hashes
                 Tier.ci, "-P places keys as kcat does", asKcat
-                Tier.all, "a quota ends the search for a key", underQuota
-                Tier.all, "a quota does not end the search in a topic that has got more partitions", grownUnderQuota
-                Tier.all, "a quota does not end the search for a tombstone's key", hiddenUnderQuota
-                Tier.all, "a quota does not end the search for a resent key", resentValue
-                Tier.all, "a quota does not end the search for a resent tombstone's key", resentTombstone
-                Tier.all, "tombstones find keys in other and in several partitions", severalPlaces
-                Tier.all, "a search is bounded, and reports the keys that it may have missed", limited
+                Tier.ci, "cat get and cat delete find keys in any partition", lookups
+                Tier.all, "a quota does not hide the topic's hash", underQuota
+                Tier.all, "cat delete waits for open transactions, and ignores aborted ones", transactions
             ] do
             tier (
                 testCase name (fun () ->

@@ -17,7 +17,7 @@ open Tansu.PropertyTests.CommandLine.HistoryRig
 /// The commands that change nothing, only add, or have another command that undoes them.
 let private harmless =
     "cluster,audit,cat produce,cat consume,topic list,topic describe,topic create,topic undelete,topic restore,\
-     cat resend,standby status,standby drill,standby switch,standby lost,\
+     cat get,cat resend,standby status,standby drill,standby switch,standby lost,\
      group list,group describe,schema list,schema show,schema check,schema register,lake status,transaction list,\
      schema config,config get,user create,user list,acl create,acl list,quota set,quota list,quota delete,fork list,\
      mirror,perf produce,perf consume,perf latency,profile create,profile list,profile use,dump,verify-store,broker,\
@@ -40,6 +40,7 @@ let private irreversible = [
     "topic alter", "orders --partitions 5"
     "config set", "--topic orders retention.ms=1d"
     "topic delete-records", "orders --all --execute"
+    "cat delete", "keys k"
     "topic delete", "orders"
     "schema delete", "orders-value --permanent"
     "profile delete", "saved"
@@ -88,12 +89,15 @@ let private withCluster name (body: (string -> string -> Ran) -> unit) =
             [
                 "group reset-offsets shop other --topic orders --to-latest --execute"
                 $"schema register orders-value {scratch.Path}/text.avsc"
+                "topic create keys -c cleanup.policy=compact"
                 "profile create saved"
                 $"user create anna --password-file {scratch.Path}/text.avsc"
                 "acl create anna --topic orders --operation read"
             ] do
             let ran = run null line
             Expect.equal ran.ExitCode 0 $"{line}: {ran.Error}"
+
+        (Cats.cat broker.Bootstrap "v" (words "produce keys --key k")).Wait()
 
         let config =
             ProducerConfig(TransactionalId = "hanging", TransactionTimeoutMs = 900_000)
@@ -124,6 +128,7 @@ let tests =
                 for line in
                     [
                         "audit"
+                        "cat delete keys k --dry-run"
                         "profile list"
                         "group reset-offsets shop --topic orders --to-current"
                         "transaction list --state Ongoing --json"
