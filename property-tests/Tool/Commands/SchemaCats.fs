@@ -128,7 +128,7 @@ let private deletions (scene: Scene) =
 
         Expect.equal (List.sort (List.ofSeq last.Values)) [ ""; ""; "kept"; "kept" ] $"{topic}: by stored bytes"
 
-    scene.Ok("produce k-avsc --json -p 0", "{'keyBase64':'AAAAAGMC','value':'v'}")
+    scene.Cat("produce k-avsc --json -p 0", "{'keyBase64':'AAAAAGMC','value':'v'}")
     |> ignore
 
     let unknown = scene.Cat($"get k-avsc x --registry {scene.Url}", "")
