@@ -146,7 +146,7 @@ let private explained () =
             elif line.StartsWith "## " then
                 command <- ""
             elif flag.Success && command <> "" then
-                for name in Regex.Matches(flag.Value, "--[a-z-]+") do
+                for name in Regex.Matches(flag.Value, "--[a-z0-9-]+") do
                     command, name.Value
     ]
 

@@ -427,7 +427,7 @@ let commands () =
 let flagsOf (command: string) =
     match parse (words command @ [ "--help" ]) with
     | Print text ->
-        Regex.Matches(text, @"^ {4}(--[a-z-]+)(?:, (--[a-z-]+))?", RegexOptions.Multiline)
+        Regex.Matches(text, @"^ {4}(--[a-z0-9-]+)(?:, (--[a-z0-9-]+))?", RegexOptions.Multiline)
         |> Seq.collect (fun found -> [ found.Groups[1].Value; found.Groups[2].Value ])
         |> Seq.filter (fun flag -> flag <> "" && flag <> "--help")
         |> List.ofSeq
