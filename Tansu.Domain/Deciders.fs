@@ -24,6 +24,7 @@ type ShardDecider(settings: ShardSettings, firstLevel: int) =
 
         member _.Decide(state, command, context) =
             Shard.decide settings state command context
+            |> FormatLevel.raising state.Level command.IsRaiseShardLevel ShardLevelRaised
 
         member _.Evolve(state, events, context) =
             let mutable state = state
@@ -67,7 +68,13 @@ type CatalogDecider(settings: CatalogSettings, firstLevel: int) =
         member _.Initial = { Catalog.initial with Level = firstLevel }
 
         member _.Decide(state, command, context) =
+            let isAsked =
+                match command with
+                | RaiseClusterLevel(FormatLevel.Highest, false) -> true
+                | _ -> false
+
             Catalog.decide settings state command context
+            |> FormatLevel.raising state.Level isAsked ClusterLevelRaised
 
         member _.Evolve(state, events, _) =
             let mutable state = state

@@ -62,7 +62,7 @@ internal static class ClusterIdentity
     public static byte[] Encode(ClusterObject identity)
     {
         using var writer = new KafkaWriter();
-        EventFrame.WriteVersioned(writer, identity.FormatLevel, identity);
+        EventFrame.WriteVersioned(writer, identity);
         return writer.ToArray();
     }
 

@@ -100,9 +100,11 @@ public static class BrokerCommand
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
         using var forTools = kafka.IsImage ? LocalListeners.TryServe(bound) : null;
         var settings = BrokerSettings.From(options, memory, bound);
+        var older = new OlderBrokers(bound[0].Protocol is ListenerProtocol.Tls or ListenerProtocol.SaslTls);
         var ports = new BrokerPorts(settings, memory, listeners, log, TimeProvider.System)
         {
             OpenLinks = store => LinkPort.Open(options, bound[0].Address, store, log),
+            Tune = cluster => cluster with { IsTooOldAsync = older.IsTooOldAsync },
             Download = KeyDownload.GetAsync,
             Observer = new HostObserver(
                 tasks, listeners, tls, metrics, metricsListener, outOfMemory, heapBytes, startedAt),

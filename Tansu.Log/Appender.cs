@@ -39,7 +39,7 @@ internal sealed class Appender<TState, TCommand, TEvent, TReply>(
         try
         {
             head = codec.EncodeEntry(
-                commitId, fold.Current.CommitId, round.TimeMs, round.Events, round.State, options.Peers?.Self.Address);
+                commitId, fold.Current.CommitId, round.TimeMs, round.Events, options.Peers?.Self.Address);
         }
         catch (KafkaFormatException tooLong)
         {

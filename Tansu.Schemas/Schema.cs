@@ -40,9 +40,6 @@ public abstract class Schema
     /// <summary>Whether Tansu understands the text. Otherwise no datum fits, and <see cref="Flaw"/> says why.</summary>
     public virtual bool IsReadable => true;
 
-    /// <summary>Whether Tansu 0.2.0 cannot parse the text. Its brokers may run up to format level 2.</summary>
-    public bool NeedsLevel3 { get; internal set; }
-
     /// <summary>An upper estimate of the memory that this object holds, in bytes.</summary>
     public abstract long HeapBytes { get; }
 

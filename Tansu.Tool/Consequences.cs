@@ -130,7 +130,7 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
     /// <summary>The plan of a change that only the history of a Tansu cluster can undo.</summary>
     private async Task<ChangePlan> UnlessKeptAsync(string action, string lost)
     {
-        long? lengthMs = await FeaturesAsync(ofAllBrokers: false) is [{ FormatLevel: < HistoryRules.Level }]
+        long? lengthMs = await FeaturesAsync(ofAllBrokers: false) is [{ FormatLevel: 0 }]
             ? 0
             : (await UnlessRefusedAsync(_operations.RunAsync(new ReadHistoryLength(), cancellationToken)))?.LengthMs
                 // A broker of Tansu 0.2.0 tells the length only with the whole history, which needs an ACL.

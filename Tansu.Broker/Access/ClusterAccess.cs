@@ -47,13 +47,6 @@ internal sealed class ClusterAccess(
         return Authorizer.WouldLockOut(context, changes);
     }
 
-    /// <inheritdoc cref="ClosedCluster.SettleAsync"/>
-    public Task SettleClosedClusterAsync(RequestContext context)
-    {
-        RequireChange(context);
-        return new ClosedCluster(Cluster, Settings, Auditor, Log).SettleAsync();
-    }
-
     /// <inheritdoc cref="Cluster.ClusterId"/>
     public string ClusterId => Cluster.ClusterId;
 

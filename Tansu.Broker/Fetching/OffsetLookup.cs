@@ -53,18 +53,16 @@ internal sealed class OffsetLookup(LookupBudget budget, ClusterShard shard, Part
     /// <summary>The LogAppendTime that consumers see for an acknowledged batch; null if it has to be read.</summary>
     /// <param name="partition">The partition, which already has the batch.</param>
     /// <param name="baseOffset">The offset of the batch's first record.</param>
-    /// <param name="stamp">The stamp of this attempt.</param>
     /// <param name="isRepeated">Whether the batch is known to have been appended by an earlier attempt.</param>
-    public static long? KnownAppendTime(Partition partition, long baseOffset, AppendStamp stamp, bool isRepeated)
+    public static long? KnownAppendTime(Partition partition, long baseOffset, bool isRepeated)
     {
         var index = partition.Chunks.IndexOf(baseOffset);
         if (!isRepeated
             && index < partition.Chunks.Count
             && partition.Chunks[index] is { Source.IsSegment: false } chunk
-            && chunk.BaseOffset <= baseOffset
-            && (stamp.IsProvisional || chunk.MaxTimestampMs >= stamp.TimeMs))
+            && chunk.BaseOffset <= baseOffset)
         {
-            return stamp.IsProvisional ? chunk.MaxTimestampMs : stamp.TimeMs;
+            return chunk.MaxTimestampMs;
         }
 
         return null;

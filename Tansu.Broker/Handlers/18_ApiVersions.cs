@@ -67,7 +67,7 @@ internal sealed partial class ApiVersionsHandler(Func<string, int, bool>? answer
                 FinalizedFeaturesEpoch = level - FormatLevel.Lowest + shards - 1,
                 FinalizedFeatures =
                 [
-                    .. Features.All.Where(feature => feature.LevelAt(level, shards) > 0).Select(feature => new ApiVersionsResponse.FinalizedFeatureKey
+                    .. Features.All.Select(feature => new ApiVersionsResponse.FinalizedFeatureKey
                     {
                         Name = feature.Name,
                         MinVersionLevel = feature.LevelAt(level, shards),

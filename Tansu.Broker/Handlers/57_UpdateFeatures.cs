@@ -8,8 +8,7 @@ namespace Tansu.Broker.Handlers;
 
 /// <summary>
 /// UpdateFeatures (API key 57, KIP-584). Version 1 brought kinds of changes (KIP-778), 2 one outcome for all
-/// (KIP-1022). Only the format level and the number of shards can change, and only upwards. Setting a feature to its
-/// current level succeeds.
+/// (KIP-1022). Only the number of shards can change, and only upwards. Setting a feature to its current level succeeds.
 /// </summary>
 internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<UpdateFeaturesRequest, UpdateFeaturesResponse>
 {
@@ -20,7 +19,7 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
         UpdateFeaturesRequest request)
     {
         var (admin, denied) = access.EnterCluster(context, Operation.Alter);
-        var result = admin is null ? new AlteredResult(denied, null) : await UpdateAsync(context, admin, request);
+        var result = admin is null ? new AlteredResult(denied, null) : await UpdateAsync(context, request);
         var response = new UpdateFeaturesResponse { ErrorCode = result.Error, ErrorMessage = result.Message };
         if (context.Version < FirstVersionWithOneOutcome && result.Error == ErrorCode.None)
         {
@@ -33,57 +32,28 @@ internal sealed class UpdateFeaturesHandler(ClusterAccess access) : Handler<Upda
         return response;
     }
 
-    private async Task<AlteredResult> UpdateAsync(
-        RequestContext context, AdminScope admin, UpdateFeaturesRequest request)
+    private async Task<AlteredResult> UpdateAsync(RequestContext context, UpdateFeaturesRequest request)
     {
         var updates = request.FeatureUpdates.ToLookup(static update => update.Feature is FormatLevel.Feature or Catalog.ShardCountFeature);
-        var level = admin.Cluster.Catalog.Level;
-        if (updates[false].FirstOrDefault(update => update.MaxVersionLevel != Features.LevelOf(update.Feature, level)) is { } changed)
+        if (updates[false].FirstOrDefault(update => update.MaxVersionLevel != Features.LevelOf(update.Feature)) is { } changed)
         {
             return new AlteredResult(
                 ErrorCode.InvalidUpdateVersion,
                 $"Invalid update version {changed.MaxVersionLevel} for feature {changed.Feature}. Its level is "
-                + $"{Features.LevelOf(changed.Feature, level)}; it is determined by the Tansu version and the "
-                + "format level, and cannot be changed.");
+                + $"{Features.LevelOf(changed.Feature)}; it is determined by the Tansu version, "
+                + "and cannot be changed.");
         }
 
-        // Raise the level first: shards can be added only at level 2.
         var result = new AlteredResult(ErrorCode.None, null);
         if (updates[true].LastOrDefault(static update => update.Feature == FormatLevel.Feature) is { } format)
         {
-            result = await UpgradeAsync(context, admin, request, format);
+            result = await access.AlterAsync(
+                context, CatalogCommand.NewRaiseClusterLevel(format.MaxVersionLevel, request.ValidateOnly));
         }
 
         return result.Error == ErrorCode.None
             && updates[true].LastOrDefault(static update => update.Feature == Catalog.ShardCountFeature) is { } shards
             ? await access.AlterAsync(context, CatalogCommand.NewRaiseShardCount(shards.MaxVersionLevel, request.ValidateOnly))
             : result;
-    }
-
-    private async Task<AlteredResult> UpgradeAsync(
-        RequestContext context,
-        AdminScope admin,
-        UpdateFeaturesRequest request,
-        UpdateFeaturesRequest.FeatureUpdateKey format)
-    {
-        var result = await access.AlterAsync(context, CatalogCommand.NewRaiseClusterLevel(format.MaxVersionLevel, request.ValidateOnly));
-        try
-        {
-            // Do this also if the catalog had the level already: an earlier request may have been cut short.
-            if (result.Error == ErrorCode.None && !request.ValidateOnly)
-            {
-                await admin.Cluster.FinishUpgradeAsync(access.AdminTimeout(request.TimeoutMs));
-
-                // The lower level had no event for this.
-                await access.SettleClosedClusterAsync(context);
-                access.Log.Information("The cluster is at format level {Level}", format.MaxVersionLevel);
-            }
-
-            return result;
-        }
-        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Admin) is { } known)
-        {
-            return new AlteredResult(known.Error, "The upgrade has started. Brokers will complete it when the store accepts writes again.");
-        }
     }
 }

@@ -78,11 +78,6 @@ internal sealed class ConsumerGroupDescribeHandler(GroupAccess groupAccess, Topi
             return Refuse(groupId, shard is null ? denied : error);
         }
 
-        if (ConsumerRules.levelProblem(shard.Replica.Current.State.Level) is { IsSome: true } low)
-        {
-            return Refuse(groupId, Errors.Of(low.Value), Errors.Describe(low.Value));
-        }
-
         if (group?.Kind is not GroupKind.Consumers { consumers: var consumers })
         {
             return Refuse(

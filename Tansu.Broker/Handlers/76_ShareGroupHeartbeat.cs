@@ -15,11 +15,6 @@ internal sealed class ShareGroupHeartbeatHandler(ShareAccess broker, GroupAccess
         RequestContext context,
         ShareGroupHeartbeatRequest request)
     {
-        if (!await broker.TryConfirmLevelAsync())
-        {
-            return new ShareGroupHeartbeatResponse { ErrorCode = CoordinatorAccess.NotNow };
-        }
-
         var error = Judge(context, request);
         if (error.Code != ErrorCode.None)
         {

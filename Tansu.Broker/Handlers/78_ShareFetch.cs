@@ -20,12 +20,6 @@ internal sealed class ShareFetchHandler(ShareAccess broker, RecordAccess records
         ShareFetchRequest request)
     {
         var askedAt = broker.TimeProvider.GetTimestamp();
-        if (!await broker.TryConfirmLevelAsync())
-        {
-            // The client retries with a new session.
-            return new ShareFetchResponse { ErrorCode = ErrorCode.ShareSessionNotFound };
-        }
-
         PartitionAcknowledgements[] named =
         [
             .. request.Topics.SelectMany(static topic => topic.Partitions, static (topic, partition) => new PartitionAcknowledgements(

@@ -139,11 +139,6 @@ internal sealed class StreamsGroupDescribeHandler(GroupAccess groupAccess, Topic
             return Refuse(groupId, shard is null ? denied : error);
         }
 
-        if (StreamsRules.levelProblem(shard.Replica.Current.State.Level) is { IsSome: true } low)
-        {
-            return Refuse(groupId, Errors.Of(low.Value), Errors.Describe(low.Value));
-        }
-
         if (group?.Kind is not GroupKind.Streams { streams: var streams })
         {
             return Refuse(

@@ -8,15 +8,12 @@ namespace Tansu.Broker.Handlers;
 /// <param name="HighestLevel">The highest supported level.</param>
 internal sealed record Feature(string Name, short LowestLevel, short HighestLevel)
 {
-    /// <summary>The format level below which the feature is off.</summary>
-    public int FormatLevelNeeded { get; init; }
-
-    /// <summary>The level in force. Kafka's features come with the program, or with a format level.</summary>
+    /// <summary>The level in force. Kafka's features come with the program.</summary>
     public short LevelAt(int formatLevel, int shardCount) => Name switch
     {
         FormatLevel.Feature => (short)formatLevel,
         Catalog.ShardCountFeature => (short)shardCount,
-        _ => formatLevel >= FormatLevelNeeded ? HighestLevel : (short)0,
+        _ => HighestLevel,
     };
 }
 
@@ -29,16 +26,16 @@ internal static class Features
     /// </summary>
     public static IReadOnlyList<Feature> All { get; } =
     [
-        new("group.version", 0, 1) { FormatLevelNeeded = 2 },
+        new("group.version", 0, 1),
         new("metadata.version", 7, 33),
-        new("share.version", 0, 2) { FormatLevelNeeded = 2 },
-        new("streams.version", 0, 1) { FormatLevelNeeded = 2 },
+        new("share.version", 0, 2),
+        new("streams.version", 0, 1),
         new("transaction.version", 0, 2),
         new(FormatLevel.Feature, FormatLevel.Lowest, FormatLevel.Highest),
         new(Catalog.ShardCountFeature, 1, Catalog.MaxShardCount),
     ];
 
     /// <summary>The level in force of one of Kafka's features; 0 if it is unknown.</summary>
-    public static short LevelOf(string feature, int formatLevel) =>
-        All.FirstOrDefault(known => known.Name == feature)?.LevelAt(formatLevel, shardCount: 0) ?? 0;
+    public static short LevelOf(string feature) =>
+        All.FirstOrDefault(known => known.Name == feature)?.HighestLevel ?? 0;
 }

@@ -70,7 +70,7 @@ internal sealed class HistoryWork(
     {
         var keptMs = set.LengthMs is { } ms ? FSharpValueOption<long>.Some(ms) : FSharpValueOption<long>.None;
         var catalog = cluster.Catalog;
-        Require(HistoryRules.judgeLength(catalog.Level, catalog.History, keptMs) is { IsError: true } judged
+        Require(HistoryRules.judgeLength(catalog.History, keptMs) is { IsError: true } judged
             ? judged.ErrorValue
             : null);
         var previous = await DescribeAsync();

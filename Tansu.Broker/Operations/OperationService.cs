@@ -108,12 +108,6 @@ internal sealed class OperationService(
 
     private async Task<AuditReport[]> ReadAuditAsync(AdminScope admin, ReadAudit audit)
     {
-        if (FormatLevel.require(Audit.Level, "The audit trail", admin.Cluster.Catalog.Level)
-            is { IsSome: true, Value: Refusal.FormatLevelTooLow low })
-        {
-            throw OperationRefusal.Of(ErrorCode.UnsupportedVersion, low.reason);
-        }
-
         // Looking at the holds adds new forks to the trail. If the store fails, a later look does.
         await ((Task)admin.Cluster.History.Holds.ListAsync(context.ClientGone))
             .WaitAsync(access.Settings.CatchUpTimeout, access.TimeProvider, context.ClientGone)

@@ -108,7 +108,6 @@ internal sealed class RejoinWork(GroupAccess groups, TopicAccess topics, Request
 
     private static string ReasonOf(Refusal refusal) => refusal switch
     {
-        Refusal.FormatLevelTooLow low => low.reason,
         Refusal.WrongGroupType wrong => wrong.reason,
         _ => "a topic was deleted meanwhile",
     };

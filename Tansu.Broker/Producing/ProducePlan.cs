@@ -539,9 +539,9 @@ internal sealed class ProducePlan(
                 if (batch.UsesLogAppendTime && batch.Answer.ErrorCode == ErrorCode.None)
                 {
                     var timeMs = OffsetLookup.KnownAppendTime(
-                        part.Shard.Partition(batch.Partition), batch.Answer.BaseOffset, part.Stamp,
+                        part.Shard.Partition(batch.Partition), batch.Answer.BaseOffset,
                         isRepeated: batch.Answer.BaseOffset < batch.EndOffsetBefore);
-                    batch.Answer.LogAppendTimeMs = timeMs ?? part.Stamp.TimeMs;
+                    batch.Answer.LogAppendTimeMs = timeMs ?? part.StampMs;
                     if (timeMs is null)
                     {
                         (untimed ??= []).Add(index);
@@ -663,25 +663,13 @@ internal sealed class ProducePlan(
         /// <summary>Whether a topic asks for the data store. Since the response waits, all batches go there.</summary>
         public bool BypassesLogStore { get; set; }
 
-        /// <summary>The stamp of the batches with LogAppendTime, once they are submitted.</summary>
-        public AppendStamp Stamp { get; private set; }
+        /// <summary>The provisional LogAppendTime, once the batches are submitted.</summary>
+        public long StampMs { get; private set; }
 
         public Task<ShardReply> Submit(
-            ProduceTransaction? transaction, TimeSpan timeout, CommandChain chain, long nowMs) =>
-            Batches.Exists(static batch => batch.UsesLogAppendTime)
-                ? StampAndSubmit(transaction, timeout, chain, nowMs)
-                : SubmitCommand(transaction, timeout, chain);
-
-        private Task<ShardReply> StampAndSubmit(
-            ProduceTransaction? transaction, TimeSpan timeout, CommandChain chain, long nowMs) =>
-            shard.AppendClock.SubmitAsync(nowMs, stamp =>
-            {
-                Stamp = stamp;
-                return SubmitCommand(transaction, timeout, chain);
-            });
-
-        private Task<ShardReply> SubmitCommand(ProduceTransaction? transaction, TimeSpan timeout, CommandChain chain)
+            ProduceTransaction? transaction, TimeSpan timeout, CommandChain chain, long nowMs)
         {
+            StampMs = nowMs;
             var slices = new ReadOnlyMemory<byte>[Batches.Count];
             var groups = new int[Batches.Count];
             var toAppend = new BatchToAppend[Batches.Count];
@@ -695,7 +683,7 @@ internal sealed class ProducePlan(
                     batch.Partition,
                     batch.Records.Length,
                     batch.LastOffsetDelta,
-                    batch.UsesLogAppendTime ? Stamp.Apply(batch.Records) : batch.MaxTimestampMs,
+                    batch.UsesLogAppendTime ? AppendStamp.Apply(batch.Records, nowMs) : batch.MaxTimestampMs,
                     batch.ProducerId,
                     batch.Sequences.Epoch,
                     batch.Sequences.First,
@@ -707,11 +695,7 @@ internal sealed class ProducePlan(
             var command = transaction is not null && Batches.Exists(static batch => batch.IsTransactional)
                 ? transaction.CommandOf(toAppend)
                 : ShardCommand.NewAppendBatches(toAppend);
-            var payload = new Payload(slices, groups)
-            {
-                BypassesLogStore = BypassesLogStore,
-                IsStamped = Stamp is { TimeMs: not 0, IsProvisional: false },
-            };
+            var payload = new Payload(slices, groups) { BypassesLogStore = BypassesLogStore };
             return shard.Replica.SubmitAsync(command, payload, timeout, chain, isBrief: true);
         }
 

@@ -113,7 +113,6 @@ internal static class Errors
         { IsUnknownScramMechanism: true } => "Unknown SCRAM mechanism",
         { IsCredentialNotFound: true } => "Attempt to delete a user credential that does not exist",
         Refusal.InvalidUpdateVersion invalid => invalid.reason,
-        Refusal.FormatLevelTooLow low => low.reason,
         Refusal.PolicyViolation violation => violation.reason,
         _ => null,
     };

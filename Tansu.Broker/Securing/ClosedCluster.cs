@@ -39,11 +39,9 @@ internal sealed class ClosedCluster(Cluster cluster, BrokerSettings settings, Au
         }
     }
 
-    // Level 1 has no such event. A cluster of that level counts as closed once a broker with SASL has run.
     private async Task StoreAsync(bool isClosed)
     {
-        var catalog = cluster.Catalog;
-        if (catalog.Level == FormatLevel.Lowest || (catalog.Security.IsClosed is { IsSome: true } stored && stored.Value == isClosed))
+        if (cluster.Catalog.Security.IsClosed is { IsSome: true } stored && stored.Value == isClosed)
         {
             return;
         }

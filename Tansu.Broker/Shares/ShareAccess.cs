@@ -20,17 +20,6 @@ internal sealed class ShareAccess(BrokerAccess common, ShareCoordinator shares) 
             MaxSessions = common.Settings.Get(BrokerFlags.GroupShareMaxSessions),
         };
 
-    /// <summary>The refusal of share groups at the cluster's format level; null if it allows them.</summary>
-    public Refusal? LevelRefusal =>
-        ShareRules.levelProblem(Cluster.Catalog.Level) is { IsSome: true } refusal ? refusal.Value : null;
-
-    /// <summary>
-    /// Reads the catalog's end if the known format level is too low, since another broker may have raised it. Clients
-    /// do not retry UNSUPPORTED_VERSION.
-    /// </summary>
-    /// <returns>False if the store timed out, so that <see cref="LevelRefusal"/> may be wrong.</returns>
-    public async ValueTask<bool> TryConfirmLevelAsync() => LevelRefusal is null || await CatchUpCatalogAsync();
-
     /// <summary>The settings of a group, which need not exist.</summary>
     public ShareSettings SettingsOf(string groupId) => Cluster.Shares.SettingsOf(groupId);
 

@@ -20,13 +20,12 @@ internal static class ShareRequests
     /// <summary>Member ids are UUIDs, as in Kafka.</summary>
     private const int MaxMemberIdLength = 36;
 
-    /// <summary>Checks the format level, the ACL and the ids of a member's request.</summary>
+    /// <summary>Checks the ACL and the ids of a member's request.</summary>
     public static ShareError JudgeMember(this ShareAccess broker, RequestContext context, string? groupId, string? memberId) =>
         broker.Check(context, Operation.Read, ResourceType.Group, groupId ?? "") is var denied and not ErrorCode.None ? new(denied)
         : string.IsNullOrWhiteSpace(groupId) ? new(ErrorCode.InvalidRequest, "GroupId can't be empty.")
         : memberId is not { Length: > 0 and <= MaxMemberIdLength }
             ? new(ErrorCode.InvalidRequest, $"MemberId must have 1 to {MaxMemberIdLength} characters.")
-        : broker.LevelRefusal is { } refusal ? ErrorOf(refusal, groupId)
         : default;
 
     /// <summary>The error of a share group's refusal, in Kafka's words.</summary>

@@ -18,6 +18,9 @@ internal sealed class TlsClient
     /// <summary>Whether the certificate has to be for the name by which the client has found the broker.</summary>
     public bool ChecksName { get; init; } = true;
 
+    /// <summary>Whether any certificate is accepted. Only for requests that have no secret or effect.</summary>
+    public bool TrustsAnyone { get; init; }
+
     /// <summary>The versions of TLS to offer; `None` for those of the system.</summary>
     public SslProtocols Versions { get; init; }
 
@@ -40,7 +43,7 @@ internal sealed class TlsClient
             ClientCertificateContext = Certificate,
             RemoteCertificateValidationCallback = (_, certificate, chain, errors) =>
             {
-                problem = ProblemOf(certificate as X509Certificate2, chain, errors, address.Host);
+                problem = TrustsAnyone ? null : ProblemOf(certificate as X509Certificate2, chain, errors, address.Host);
                 return problem is null;
             },
         };

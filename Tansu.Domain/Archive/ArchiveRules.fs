@@ -4,10 +4,6 @@ module Tansu.Domain.ArchiveRules
 
 open System.Collections.Generic
 
-/// The format level from which a shard has an archive.
-[<Literal>]
-let Level = 4
-
 /// The runs of one kind, the oldest first.
 let runsOf (kind: ArchiveKind) (state: ShardState) =
     state.Archive |> Array.filter (fun run -> run.Kind = kind)
@@ -109,8 +105,7 @@ let internal judge (state: ShardState) (proposal: ArchiveProposal) (namedAtMs: i
             transactionIdleSince state.Transactions[name] < proposal.KnownAtMs
 
     if
-        state.Level >= Level
-        && namedAtMs >= state.ObjectsCollectedBeforeMs
+        namedAtMs >= state.ObjectsCollectedBeforeMs
         && runsOf change.Kind state = proposal.KnownRuns
         && Array.forall hasName change.Names
         && Array.forall hasProducers change.Producers
@@ -174,8 +169,7 @@ let internal judgeMoves (state: ShardState) (moves: AbortedMove[]) (namedAtMs: i
                 partition.AbortedTransactions
                 |> Seq.takeWhile (fun aborted -> aborted.LastOffset <= move.Page.LastOffset)
 
-            state.Level >= Level
-            && namedAtMs >= state.ObjectsCollectedBeforeMs
+            namedAtMs >= state.ObjectsCollectedBeforeMs
             && Seq.length covered = move.MovedCount
             && move.Replaced
                |> Array.forall (fun page -> Array.contains page partition.AbortedPages)

@@ -80,7 +80,7 @@ module Catalog =
                 state.TopicsById.Values |> Seq.filter (_.AssignedReplicas.IsEmpty >> not)
 
             for topic in Seq.sortBy (fun (topic: Topic) -> topic.Name) assigned do
-                yield! PreferredReplicas.events state.Level topic.Id topic.AssignedReplicas
+                yield! PreferredReplicas.events topic.Id topic.AssignedReplicas
 
             for dataStore in ValueOption.toList state.DataStore -> DataStoreAttached dataStore
 
@@ -277,10 +277,9 @@ module Catalog =
         validated
         |> Result.mapError InvalidConfig
         |> Result.bind (fun configs ->
-            match TopicConfig.requireLevel state.Level configs, LakeRules.requireLake state before configs with
-            | ValueSome refusal, _
-            | _, ValueSome refusal -> Error refusal
-            | ValueNone, ValueNone -> Ok configs)
+            match LakeRules.requireLake state before configs with
+            | ValueSome refusal -> Error refusal
+            | ValueNone -> Ok configs)
 
     let private limitsOf (state: CatalogState) =
         LimitCheck(
@@ -341,8 +340,6 @@ module Catalog =
 
         if not found then
             refuse refusal
-        elif state.Level < HistoryRules.Level then
-            [ TopicDeleted topic.Id ], TopicChanged topic
         else
             let deleted = {
                 DeletedId = topic.Id
@@ -371,22 +368,18 @@ module Catalog =
                 // A copy keeps its records until the operator deletes it.
                 limitsOf { state with DefaultConfigs = PrefixLimits.withoutRetention state.DefaultConfigs }
 
-        match
-            FormatLevel.require HistoryRules.Level "Restoring a topic" state.Level,
-            judgeNewTopic settings limits 0L state asNew
-        with
-        | ValueSome refusal, _
-        | ValueNone, (_, TopicRefused refusal) -> Error refusal
-        | ValueNone, (_, TopicChanged _) -> Ok(List.toArray events)
+        match judgeNewTopic settings limits 0L state asNew with
+        | _, TopicRefused refusal -> Error refusal
+        | _, TopicChanged _ -> Ok(List.toArray events)
 
     let private finishRestore settings (state: CatalogState) (topic: Topic) sourceId origins lakeUrl =
         if state.History.PendingRestores.ContainsKey topic.Id.Value then
             judgeRestored settings state topic [
                 TopicCreated(bare topic)
-                yield! PreferredReplicas.events state.Level topic.Id topic.AssignedReplicas
+                yield! PreferredReplicas.events topic.Id topic.AssignedReplicas
                 for spread in topic.Spreads do
                     PartitionsSpread(topic.Id, spread)
-                yield! List.map LakeChanged (LakeRules.ofRestored state.Level topic.Id origins lakeUrl)
+                yield! List.map LakeChanged (LakeRules.ofRestored topic.Id origins lakeUrl)
                 HistoryChanged(RestoreFinished(topic.Id, sourceId))
             ]
         else
@@ -425,11 +418,7 @@ module Catalog =
         | true, topic when topic.ReplicationFactor = request.ReplicationFactor -> [], TopicChanged topic
         | true, topic ->
             let changed = { topic with ReplicationFactor = request.ReplicationFactor }
-
-            if state.Level >= 2 then
-                [ ReplicationFactorChanged(topic.Id, changed.ReplicationFactor) ], TopicChanged changed
-            else
-                [ TopicCreated changed ], TopicChanged changed
+            [ ReplicationFactorChanged(topic.Id, changed.ReplicationFactor) ], TopicChanged changed
         | _ -> refuse UnknownTopic
 
     /// Applies one change. Adding to a list, or removing from it, starts with the value in force, which may be the
@@ -540,36 +529,17 @@ module Catalog =
                 OwnerConfigsChanged(request.Owner, configs)
         |])
 
-    let private raiseLevel (state: CatalogState) level =
-        match FormatLevel.judge state.Level level with
-        | ValueSome refusal -> Error refusal
-        | ValueNone when level = state.Level -> Ok [||]
-        | ValueNone -> Ok [| ClusterLevelRaised level |]
-
     let private raiseShardCount settings (state: CatalogState) (wanted: int) =
         let present = shardCount settings state
 
-        match FormatLevel.require 2 "Adding shards" state.Level with
-        | _ when wanted = present -> Ok [||]
-        | ValueSome refusal -> Error refusal
-        | ValueNone when wanted < present ->
+        if wanted = present then
+            Ok [||]
+        elif wanted < present then
             Error(InvalidUpdateVersion $"The cluster has {present} shards. Shards cannot be removed.")
-        | ValueNone when wanted > MaxShardCount ->
+        elif wanted > MaxShardCount then
             Error(InvalidUpdateVersion $"The cluster has {present} shards, and can have at most {MaxShardCount}.")
-        | ValueNone -> Ok [| ShardsAdded(wanted - present) |]
-
-    let private attachDataStore (state: CatalogState) (dataStore: DataStore) =
-        match FormatLevel.require 2 "A data store" state.Level with
-        | ValueSome refusal -> Error refusal
-        | ValueNone when state.DataStore.IsSome -> Ok [||]
-        | ValueNone -> Ok [| DataStoreAttached dataStore |]
-
-    /// Judges whether the cluster may have the log of schemas.
-    let addSchemaLog (state: CatalogState) =
-        match FormatLevel.require 2 "The schema registry" state.Level with
-        | ValueSome refusal -> Error refusal
-        | ValueNone when state.HasSchemaLog -> Ok [||]
-        | ValueNone -> Ok [| SchemaLogAdded |]
+        else
+            Ok [| ShardsAdded(wanted - present) |]
 
     /// Judges the items of a request in order, each on the state that the ones before it left.
     let private judgeEach
@@ -641,26 +611,18 @@ module Catalog =
           }
         | _ -> { Events = [||]; Reply = CatalogDone }
 
-    /// The events that record changes; none below the level of the audit trail.
-    let private recorded level trail nowMs actor changes =
-        if level >= Audit.Level then
-            Audit.records nowMs actor changes
-            |> Audit.keeping trail
-            |> Array.map ChangeRecorded
-        else
-            [||]
+    /// The events that record changes.
+    let private recorded trail nowMs actor changes =
+        Audit.records nowMs actor changes
+        |> Audit.keeping trail
+        |> Array.map ChangeRecorded
 
     let private audited (state: CatalogState) nowMs actor (decision: Decision<CatalogEvent, CatalogReply>) =
         let changes =
             decision.Events |> Seq.collect (CatalogAudit.describe state) |> Array.ofSeq
 
-        let level =
-            match decision.Events with
-            | [| ClusterLevelRaised level |] -> level
-            | _ -> state.Level
-
         {
-            Events = Array.append decision.Events (recorded level state.Trail nowMs actor changes)
+            Events = Array.append decision.Events (recorded state.Trail nowMs actor changes)
             Reply = AuditedReply(decision.Reply, changes)
         }
 
@@ -684,8 +646,7 @@ module Catalog =
             judgeEach settings state (judgeNewPartitions settings (limitsOf state)) validateOnly requests
         | ChangeReplicationFactors requests -> judgeEach settings state judgeReplicationFactor false requests
         | WithReplicas(assignments, command) ->
-            decide settings state command context
-            |> PreferredReplicas.assign state.Level assignments
+            decide settings state command context |> PreferredReplicas.assign assignments
         | AlterTopicConfigs(requests, validateOnly) ->
             judgeEach settings state (judgeConfigChanges (limitsOf state)) validateOnly requests
             |> Protection.withEpoch state context.NowMs
@@ -695,12 +656,8 @@ module Catalog =
             |> Protection.withEpoch state context.NowMs
         | Audited(actor, command) -> decide settings state command context |> audited state context.NowMs actor
         | RecordChanges(actor, changes, begunAtMs) -> {
-            Events = recorded state.Level state.Trail (min begunAtMs context.NowMs) actor changes
+            Events = recorded state.Trail (min begunAtMs context.NowMs) actor changes
             Reply = CatalogDone
-          }
-        | AlterSecurity(SetClosed _, _) when state.Level < 2 -> {
-            Events = [||]
-            Reply = ChangeJudged(FormatLevel.require 2 "Changing whether a cluster requires authentication" state.Level)
           }
         | AlterSecurity(command, validateOnly) ->
             Security.decide state.Security command
@@ -711,13 +668,15 @@ module Catalog =
             Reply = CatalogDone
           }
         | SetListeners(nodeId, listeners) -> { Events = [| ListenersChanged(nodeId, listeners) |]; Reply = CatalogDone }
-        | RaiseClusterLevel(level, validateOnly) -> raiseLevel state level |> judged validateOnly
+        | RaiseClusterLevel(level, validateOnly) -> FormatLevel.judge level |> judged validateOnly
         | RaiseShardCount(count, validateOnly) -> raiseShardCount settings state count |> judged validateOnly
-        | AttachDataStore dataStore -> attachDataStore state dataStore |> judged false
-        | AddSchemaLog -> addSchemaLog state |> judged false
+        | AttachDataStore _ when state.DataStore.IsSome -> judged false (Ok [||])
+        | AttachDataStore dataStore -> judged false (Ok [| DataStoreAttached dataStore |])
+        | AddSchemaLog when state.HasSchemaLog -> judged false (Ok [||])
+        | AddSchemaLog -> judged false (Ok [| SchemaLogAdded |])
         | AlterLake command -> { Events = Array.map LakeChanged (LakeRules.decide state command); Reply = CatalogDone }
         | SetHistory keptMs ->
-            HistoryRules.judgeLength state.Level state.History keptMs
+            HistoryRules.judgeLength state.History keptMs
             |> Result.map (Array.map HistoryChanged)
             |> judged false
             |> Protection.withEpoch state context.NowMs

@@ -146,9 +146,6 @@ let describe (before: CatalogState) (event: CatalogEvent) : AuditedChange list =
         ofTopic topicId "change topic configs" (fun topic -> differences topic.Configs configs)
     | OwnerConfigsChanged(owner, configs) -> [ ofOwner before owner configs ]
     | SecurityChanged event -> ofSecurity before.Security event
-    | ClusterLevelRaised level -> [
-        change AuditArea.Security "raise format level" "cluster" $"{level} (was {before.Level})"
-      ]
     | ShardsAdded count -> [ change AuditArea.Security "add shards" "cluster" $"{count} more" ]
     | DataStoreAttached dataStore -> [
         change AuditArea.Security "attach data store" "cluster" dataStore.DataStorePlace
@@ -163,6 +160,7 @@ let describe (before: CatalogState) (event: CatalogEvent) : AuditedChange list =
             change AuditArea.Security "set history" "cluster" $"{text keptMs} (was {text before.History.KeptMs})"
         ]
     | HistoryChanged(DeletionNoted _ | RestoreBegun _ | RestoreFinished _ | RestoreAbandoned _)
+    | ClusterLevelRaised _
     | PartitionsSpread _
     | RetentionEpochRaised _
     | SchemaLogAdded

@@ -135,7 +135,7 @@ type CatalogState = {
     Trail: AuditTrail
     /// A number that rises with each change that keeps more; 0 before the first. The shards follow it.
     RetentionEpoch: int64
-    /// The cluster's format level. The levels of the shards follow it.
+    /// The format level of the log. No rule depends on it: the decider raises it with the first change.
     Level: int
 }
 
@@ -232,7 +232,7 @@ type CatalogCommand =
     | AlterSecurity of command: SecurityCommand * validateOnly: bool
     /// Replace the further listeners of a node.
     | SetListeners of nodeId: int * listeners: Map<string, struct (string * int)>
-    /// Raise the cluster's format level.
+    /// Raise the log to the highest format level. Any other level is rejected.
     | RaiseClusterLevel of level: int * validateOnly: bool
     /// Add shards, so that the cluster has this many. Asking for the present number is no error.
     | RaiseShardCount of shardCount: int * validateOnly: bool

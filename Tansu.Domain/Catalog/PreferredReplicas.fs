@@ -3,25 +3,21 @@
 [<RequireQualifiedAccess>]
 module Tansu.Domain.PreferredReplicas
 
-/// The format level from which assignments are stored.
-[<Literal>]
-let Level = 4
-
-/// The events that store assignments. Below `Level`, assignments are accepted and ignored.
-let events (level: int) (topicId: TopicId) (replicas: Map<int, int[]>) = [
-    if level >= Level && not replicas.IsEmpty then
+/// The events that store assignments.
+let events (topicId: TopicId) (replicas: Map<int, int[]>) = [
+    if not replicas.IsEmpty then
         ReplicasAssigned(topicId, replicas)
 ]
 
 /// Adds the changed assignments of the accepted topics to a decision.
-let assign (level: int) (assignments: Map<int, int[]>[]) (decision: Decision<CatalogEvent, CatalogReply>) =
+let assign (assignments: Map<int, int[]>[]) (decision: Decision<CatalogEvent, CatalogReply>) =
     let eventsOf reply wanted =
         match reply with
         | TopicRefused _ -> []
         | TopicChanged topic ->
             wanted
             |> Map.filter (fun index nodes -> topic.Has index && topic.AssignedReplicas.TryFind index <> Some nodes)
-            |> events level topic.Id
+            |> events topic.Id
 
     match decision.Reply with
     | TopicsJudged replies ->

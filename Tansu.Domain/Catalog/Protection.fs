@@ -55,7 +55,7 @@ let private protects (state: CatalogState) (event: CatalogEvent) =
 /// Adds a new retention epoch to a decision that keeps more. The epoch is at least the time, so that it also passes the
 /// epochs of the shards after a catalog has lost its last entries.
 let withEpoch (state: CatalogState) (nowMs: int64) (decision: Decision<CatalogEvent, CatalogReply>) =
-    if state.Level >= Shard.EpochLevel && Array.exists (protects state) decision.Events then
+    if Array.exists (protects state) decision.Events then
         let raised = RetentionEpochRaised(max nowMs (state.RetentionEpoch + 1L))
         { decision with Events = Array.append decision.Events [| raised |] }
     else

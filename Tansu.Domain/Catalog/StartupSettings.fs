@@ -367,18 +367,6 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
 
     /// The commands that record all entries of a start, and the removal of the others.
     member _.Record(actor: Actor, decisions: seq<StartupDecision>, hasUsers: bool) =
-        let neverRemoved =
-            set [
-                ofSecret.SettingKey
-
-                // A broker of 0.5.0 with an outdated file would grant access again after a recorded removal.
-                if isShared then
-                    yield! allowAclChanges.Keys
-
-                    for name in userChanges.Keys do
-                        (Fingerprints.make "user" name "").SettingKey
-            ]
-
         [
             if hasUsers then
                 ofSecret
@@ -387,7 +375,7 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
                 |> Seq.filter (fun decision -> not decision.IsOutdated)
                 |> Seq.collect _.EntryFingerprints
                 |> Seq.truncate Fingerprints.MaxRecorded
-            for key in absentKeys decisions - neverRemoved do
+            for key in Set.remove ofSecret.SettingKey (absentKeys decisions) do
                 { SettingKey = key; SettingValue = "" }
         ]
         |> List.filter (fun one -> not (isLast one || isRecordedSinceFirst one))

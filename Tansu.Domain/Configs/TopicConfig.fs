@@ -129,7 +129,7 @@ module TopicConfig =
     [<Literal>]
     let BypassLogStore = "tansu.bypass.log.store"
 
-    /// The configurations of storage, which Kafka does not have. Older brokers ignore them, so they need no level.
+    /// The configurations of storage, which Kafka does not have.
     let private ofStorage = [|
         {
             define
@@ -480,22 +480,6 @@ module TopicConfig =
     /// The names of the configurations that Apache Kafka rejects.
     let unknownToKafka =
         Array.concat [ ofSchemas; ofLake; ofStorage ] |> Array.map _.Name |> Set.ofArray
-
-    /// Refuses schema validation and tables while older brokers may run. These would store every record, and delete
-    /// records that a table lacks.
-    let requireLevel (level: int) (configs: Map<string, string>) =
-        let isSet (definition: ConfigDefinition) = configs.ContainsKey definition.Name
-
-        if configs.TryFind "tansu.lake.mode" = Some "cdc" then
-            FormatLevel.require 3 "tansu.lake.mode=cdc" level
-        elif configs.TryFind "tansu.lake.schema" = Some "infer" then
-            FormatLevel.require 3 "tansu.lake.schema=infer" level
-        elif Array.exists isSet ofSchemas then
-            FormatLevel.require 2 "Schema validation" level
-        elif Array.exists isSet ofLake then
-            FormatLevel.require 2 "A table (tansu.lake)" level
-        else
-            ValueNone
 
     let private byName =
         definitions

@@ -10,15 +10,15 @@ type FormatLevelInfo = {
     Brings: string[]
 }
 
-/// Format levels, as Kafka's `metadata.version`. Each log has a level, and brokers write only what all versions of
-/// Tansu with that level can read. An operator raises the level when no older broker is left.
+/// Format levels, as Kafka's `metadata.version`. Each log has a level. This version reads all levels and writes only
+/// the highest, so its first change of an older log raises that log.
 [<RequireQualifiedAccess>]
 module FormatLevel =
     /// The level of clusters that Tansu 0.1.0 has created.
     [<Literal>]
     let Lowest = 1
 
-    /// The highest level that this program reads and writes. New clusters start with it.
+    /// The highest level that this program reads, and the only one that it writes.
     [<Literal>]
     let Highest = 4
 
@@ -82,25 +82,23 @@ module FormatLevel =
         |> Array.filter (fun one -> one.LevelNumber > level)
         |> Array.collect _.Brings
 
-    /// Judges a change of the level. Asking for the present level is no error.
-    let judge (present: int) (wanted: int) =
+    /// Judges a request for a level. Only the highest is no error.
+    let judge (wanted: int) =
         let refuse (reason: string) =
-            ValueSome(InvalidUpdateVersion $"Invalid update version {wanted} for feature {Feature}. {reason}")
+            Error(InvalidUpdateVersion $"Invalid update version {wanted} for feature {Feature}. {reason}")
 
-        if wanted < present then
+        if wanted < Highest then
             refuse
-                $"The format level is {present} and cannot be lowered, because the store already contains entries in that format."
+                $"The format level is {Highest} and cannot be lowered, because the store already contains entries in that format."
         elif wanted > Highest then
             refuse $"This broker supports format levels {Lowest} to {Highest}. Install a newer version of Tansu first."
         else
-            ValueNone
+            Ok [||]
 
-    /// Refuses a feature that needs a higher level than the log has. The feature's name begins a sentence.
-    let require (needed: int) (feature: string) (present: int) =
-        if present >= needed then
-            ValueNone
+    /// Begins a decision on an older log with the event that raises it. A decision without events stays so, unless
+    /// its command asks for the rise.
+    let raising (present: int) (isAsked: bool) (raised: int -> 'Event) (decision: Decision<'Event, 'Reply>) =
+        if present < Highest && (isAsked || decision.Events.Length > 0) then
+            { decision with Events = Array.append [| raised Highest |] decision.Events }
         else
-            ValueSome(
-                FormatLevelTooLow
-                    $"{feature} needs format level {needed}, and the cluster is at level {present}. When all brokers run Tansu {firstVersion needed} or later, run `tansu cluster upgrade`."
-            )
+            decision

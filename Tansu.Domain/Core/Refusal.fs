@@ -88,7 +88,7 @@ type Refusal =
     | CredentialNotFound
     /// The format level cannot change in this way.
     | InvalidUpdateVersion of reason: string
-    /// The command needs a higher format level than the cluster has.
+    /// Unused, but part of the messages of the last release.
     | FormatLevelTooLow of reason: string
     /// The change would exceed a limit that the operator has set.
     | PolicyViolation of reason: string

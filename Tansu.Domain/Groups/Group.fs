@@ -70,8 +70,6 @@ type GroupContext = {
     Settings: GroupSettings
     /// The deciding broker's clock, in milliseconds since 1970.
     NowMs: int64
-    /// The format level of the shard.
-    Level: int
     /// Tells deleted topics.
     IsDeleted: TopicId -> bool
 }

@@ -51,7 +51,7 @@ type GroupCommand =
     /// DeleteGroups.
     | DeleteGroup
 
-    // From format level 3.
+    // Retention times of commits.
 
     /// OffsetCommit of the versions 2 to 4 with a retention time.
     | CommitWithRetention of commit: GroupCommit * retentionMs: int64
@@ -119,7 +119,7 @@ type GroupEvent =
     /// The group was deleted.
     | GroupDeleted
 
-    // From format level 3.
+    // Retention times of commits.
 
     /// Offsets that were just committed have their own retention time, until their next commit.
     | OffsetRetentionSet of seconds: int * partitions: TopicPartition[]

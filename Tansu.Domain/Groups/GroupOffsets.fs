@@ -88,10 +88,6 @@ module GroupOffsets =
         | decision when isRepetition context request group -> { decision with Decision.Events = [||] }
         | decision -> decision
 
-    /// The first format level that stores the retention time of a commit.
-    [<Literal>]
-    let RetentionLevel = 3
-
     /// Judges an OffsetCommit with a retention time, which is rounded up to seconds.
     let commitWithRetention (context: GroupContext) (retentionMs: int64) (request: GroupCommit) (group: Group) =
         let decision = judge context request group
@@ -100,7 +96,7 @@ module GroupOffsets =
             int (min ((max retentionMs 1L - 1L) / 1000L + 1L) (int64 System.Int32.MaxValue))
 
         match decision.Events with
-        | [| OffsetsCommitted(_, _, offsets) as committed |] when context.Level >= RetentionLevel && offsets.Length > 0 ->
+        | [| OffsetsCommitted(_, _, offsets) as committed |] when offsets.Length > 0 ->
             let retained = OffsetRetentionSet(seconds, offsets |> Array.map _.Partition)
             { decision with Decision.Events = [| committed; retained |] }
         | _ -> decision

@@ -17,12 +17,14 @@ let private problem (context: GroupContext) (offsets: OffsetToCommit[]) (group: 
         ValueSome(WrongGroupType "A share group has no committed offsets.")
     elif offsets |> Array.exists (fun one -> context.IsDeleted one.Partition.TopicId) then
         ValueSome UnknownTopicId
-    elif group.Members.IsEmpty then
-        ValueNone
-    elif Group.isClassic group && group.ProtocolType <> ConsumerProtocol.Type then
+    elif
+        not group.Members.IsEmpty
+        && Group.isClassic group
+        && group.ProtocolType <> ConsumerProtocol.Type
+    then
         ValueSome(WrongGroupType "Its members are not consumers, so they would ignore the offsets.")
     else
-        FormatLevel.require 2 "Resetting a group with members" context.Level
+        ValueNone
 
 /// A classic group starts its next rebalance at once, because an empty one accepts commits that name no member.
 /// aiokafka sends such a commit after its removal.

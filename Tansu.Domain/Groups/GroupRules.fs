@@ -47,10 +47,9 @@ module GroupRules =
         let refusals = Array.map judge members
         let removed = remove (gone.ToArray()) group
 
-        // Level 1 has no event for this. There a member that has left may join again with its id, as a new one.
         match gone.ToArray() |> Array.filter (MemberIds.isHandedOut context.NowMs) with
-        | departed when departed.Length > 0 && context.Level >= 2 -> GroupChange.add (MembersDeparted departed) removed
-        | _ -> removed
+        | [||] -> removed
+        | departed -> GroupChange.add (MembersDeparted departed) removed
         |> GroupChange.decided (MembersLeft refusals)
 
     let private expireMembers (members: struct (string * int64)[]) (group: Group) =

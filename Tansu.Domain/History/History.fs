@@ -73,10 +73,6 @@ type Hold = {
 /// The rules of the history.
 [<RequireQualifiedAccess>]
 module HistoryRules =
-    /// The format level from which a cluster keeps a history.
-    [<Literal>]
-    let Level = 2
-
     /// The longest history, in milliseconds: 366 days.
     [<Literal>]
     let MostKeptMs = 31_622_400_000L
@@ -143,13 +139,13 @@ module HistoryRules =
         }
 
     /// Judges a new length of the history.
-    let judgeLength (level: int) (state: HistoryState) (keptMs: int64 voption) =
-        match FormatLevel.require Level "Point-in-time recovery" level with
-        | ValueSome refusal -> Error refusal
-        | ValueNone when keptMs |> ValueOption.exists (fun ms -> ms < 0L || ms > MostKeptMs) ->
+    let judgeLength (state: HistoryState) (keptMs: int64 voption) =
+        if keptMs |> ValueOption.exists (fun ms -> ms < 0L || ms > MostKeptMs) then
             Error(InvalidRequest "The recovery window must be between 0 and 366 days.")
-        | ValueNone when keptMs = state.KeptMs -> Ok [||]
-        | ValueNone -> Ok [| HistorySet keptMs |]
+        elif keptMs = state.KeptMs then
+            Ok [||]
+        else
+            Ok [| HistorySet keptMs |]
 
     /// The restores whose brokers are gone, or that have kept deleted records for as long as an erasure allows.
     let overdue (nowMs: int64) (allowedMs: int64) (state: HistoryState) = [|

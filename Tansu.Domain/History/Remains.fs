@@ -151,9 +151,8 @@ module Remains =
             isNew topicId
             && not (now.History.DeletedTopics.Exists(fun deleted -> deleted.DeletedId = topicId))
 
-        now.Level >= HistoryRules.Level
-        && (not now.History.PendingRestores.IsEmpty
-            || Seq.append removed now.TopicsBeingRemoved.Keys |> Seq.exists isAbandoned
-            // A restored topic has its source's time of creation.
-            || now.TopicsById.Values
-               |> Seq.exists (fun topic -> isNew topic.Id && topic.CreatedAtMs < beforeMs))
+        not now.History.PendingRestores.IsEmpty
+        || Seq.append removed now.TopicsBeingRemoved.Keys |> Seq.exists isAbandoned
+        // A restored topic has its source's time of creation.
+        || now.TopicsById.Values
+           |> Seq.exists (fun topic -> isNew topic.Id && topic.CreatedAtMs < beforeMs)

@@ -18,10 +18,6 @@ type EpochStart = {
 /// ids its source or another copy gives away later, so no id simply counts on (decision 0036).
 [<RequireQualifiedAccess>]
 module RememberedIds =
-    /// The format level from which a copy has a leader epoch of its own.
-    [<Literal>]
-    let EpochLevel = 3
-
     /// The beginning of 2025. Counting from there keeps producer ids below 2^53, which JSON's readers need.
     [<Literal>]
     let private BeginningMs = 1_735_689_600_000L

@@ -28,9 +28,7 @@ module RepairRules =
         =
         let hasActiveSegment =
             match catalog.TopicsById.TryGetValue key.TopicId with
-            | true, topic ->
-                catalog.Level >= SegmentRolls.Level
-                && (Cleanup.ofConfigs (Catalog.configsOf catalog topic)).Compacts
+            | true, topic -> (Cleanup.ofConfigs (Catalog.configsOf catalog topic)).Compacts
             | _ -> false
 
         not hasActiveSegment

@@ -207,13 +207,9 @@ let withoutUnknown (catalog: CatalogState) (timeMs: int64) (state: ShardState) =
 
     Shard.removeTopics { EntryNumber = 0L; TimeMs = timeMs } (HashSet unknown) state
 
-/// The format level of a copy. It follows the source's, so that the source's brokers can open a backup.
-let levelOfCopy (latest: CatalogState) (shards: seq<ShardState>) =
-    shards |> Seq.map _.Level |> Seq.fold max (max HistoryRules.Level latest.Level)
-
 /// The shards of a copy. Their transactions must have ended. Other producers stay known: a retry is then no duplicate,
 /// and a producer whose later records the copy lacks gets an error.
-let shardsOfCopy (level: int) (momentMs: int64) (nowMs: int64) (states: ShardState[]) =
+let shardsOfCopy (momentMs: int64) (nowMs: int64) (states: ShardState[]) =
     let endOf = Rollback.endOffsets states
 
     let emptied (group: Group) =
@@ -249,7 +245,7 @@ let shardsOfCopy (level: int) (momentMs: int64) (nowMs: int64) (states: ShardSta
             ObjectsCollectedBeforeMs = momentMs
             // The cut may lack the catalog's entry with the shard's epoch.
             RetentionEpoch = 0L
-            Level = level
+            Level = FormatLevel.Highest
     })
 
 /// Whether the source has been closed since a moment, or has got its first ACLs.
@@ -297,20 +293,17 @@ let catalogOfCopy
     (past: CatalogState)
     (shards: ShardState[])
     =
-    let level = levelOfCopy latest shards
-
     let events = [
         for topic in past.TopicsById.Values do
             if isFork && LakeRules.hasTable topic then
                 TopicConfigsChanged(topic.Id, topic.Configs.Remove "tansu.lake")
 
-        if level >= RememberedIds.EpochLevel then
-            EpochStarted {
-                StartedEpoch = RememberedIds.epochOfCopy record.ChangedAtMs latest.EpochStarts
-                IsPromotion = false
-                IsRollback = false
-                EndsAtStart = Rollback.endsByTopic past shards
-            }
+        EpochStarted {
+            StartedEpoch = RememberedIds.epochOfCopy record.ChangedAtMs latest.EpochStarts
+            IsPromotion = false
+            IsRollback = false
+            EndsAtStart = Rollback.endsByTopic past shards
+        }
 
         // The current users and ACLs come with their records, or a start would bring back the revoked ones.
         if isSecuredSince latest.Security past.Security then
@@ -334,7 +327,7 @@ let catalogOfCopy
             Lake = { LakeRules.initial with RecordOrigins = past.Lake.RecordOrigins }
             Security = securityOfCopy latest.Security past.Security
             History = { HistoryRules.initial with KeptMs = past.History.KeptMs }
-            Level = level
+            Level = FormatLevel.Highest
     }
 
 /// Finds a topic that a backup has, and that was created after the last entry of its source's catalog.

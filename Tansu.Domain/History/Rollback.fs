@@ -30,10 +30,6 @@ type SeenCluster = {
 /// (decision 0063).
 [<RequireQualifiedAccess>]
 module Rollback =
-    /// The format level from which entries identify their predecessor, and a rollback begins a leader epoch.
-    [<Literal>]
-    let Level = 4
-
     /// Returns a lookup of the partitions' end offsets in these shards.
     let endOffsets (states: seq<ShardState>) =
         let ends = Dictionary<TopicPartition, int64>()
@@ -161,7 +157,7 @@ module Rollback =
 
     /// Whether the catalog has yet to note this timeline. A store without timelines has 0.
     let isNewTimeline (state: CatalogState) (timeline: int64) =
-        state.Level >= Level && timeline <> 0L && timeline <> state.StoreTimeline
+        timeline <> 0L && timeline <> state.StoreTimeline
 
     /// Decides `NoteStoreTimeline`. No broker serves on a new timeline before this, so the first one has the true ends.
     let decideTimeline (nowMs: int64) (state: CatalogState) (timeline: int64) (ends: Map<Guid, int64[]>) = [|
@@ -186,7 +182,7 @@ module Rollback =
             && ends
                |> Map.forall (fun id offsets -> Array.forall (isReported id) (Array.indexed offsets))
 
-        if state.Level < Level || isKnown then
+        if isKnown then
             [||]
         else
             [| epochAfter nowMs state seenEpoch ends |]

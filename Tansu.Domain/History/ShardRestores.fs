@@ -13,8 +13,7 @@ let partitions (state: ShardState) (bounds: PartitionBounds[]) (contents: Chunks
         || bounds |> Array.exists (fun one -> one.BoundsOf = content.Partition)
 
     if
-        state.Level >= Ledger.Level
-        && momentMs >= state.ObjectsCollectedBeforeMs
+        momentMs >= state.ObjectsCollectedBeforeMs
         && bounds
            |> Array.forall (fun one -> not (isRemoved one.BoundsOf || fst (state.Partitions.TryGetValue one.BoundsOf)))
         && Array.forall isBegun contents
@@ -45,7 +44,7 @@ let positions (state: ShardState) (restored: GroupPositions) =
     let events = [|
         if committed.Length > 0 && not isShare then
             GroupChanged(restored.PositionsOf, OffsetsCommitted("", 0L, committed))
-        elif shared.Length > 0 && (isShare || isNew) && state.Level >= Ledger.Level then
+        elif shared.Length > 0 && (isShare || isNew) then
             GroupChanged(restored.PositionsOf, ShareChanged(ShareEvent.OffsetsSet shared))
 
             for key, ranges in restored.SettledPositions do

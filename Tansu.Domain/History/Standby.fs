@@ -46,10 +46,6 @@ type StandbyCut = {
 /// The content of a standby (decision 0054). `PairMachine` decides the roles.
 [<RequireQualifiedAccess>]
 module StandbyRules =
-    /// The format level from which a cluster can have a standby.
-    [<Literal>]
-    let Level = 3
-
     let private hasLeft (node: Node) = { node with LeaseUntilMs = Lease.Ended }
 
     /// The catalog with which a standby begins. Nodes keep their ids, but no broker runs there.
@@ -156,12 +152,8 @@ module StandbyRules =
 
     /// The shards after a promotion. They are those of a copy, but keep their history.
     let promotedShards (nowMs: int64) (ended: ShardState[]) =
-        (Restoration.shardsOfCopy Level 0L nowMs ended, ended)
-        ||> Array.map2 (fun copy before -> {
-            copy with
-                ObjectsCollectedBeforeMs = before.ObjectsCollectedBeforeMs
-                Level = max Level before.Level
-        })
+        (Restoration.shardsOfCopy 0L nowMs ended, ended)
+        ||> Array.map2 (fun copy before -> { copy with ObjectsCollectedBeforeMs = before.ObjectsCollectedBeforeMs })
 
     /// The catalog after a promotion. `shards` lack the markers that end their open transactions: the old store has
     /// given those offsets to records.

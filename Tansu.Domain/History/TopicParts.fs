@@ -190,16 +190,6 @@ module TopicParts =
                 ReturnStep.Warn $"Each new {part} is validated against the subject {is} instead of {was}."
             else
                 ReturnStep.SetConfig($"tansu.{part}.schema.subject", was)
-
-        if
-            facts.PresentCatalog.Level < LakeRules.OriginsLevel
-            && LakeRules.hasTable made
-            && rulesOf made |> Array.forall _.IsAboutKeys
-            && exists $"{source.Name}-value"
-            && not (exists $"{made.Name}-value")
-        then
-            ReturnStep.Warn
-                $"The new table will have no columns from the subject {source.Name}-value, unless you first register {made.Name}-value."
     ]
 
     let private ofDeadLetterGroups (facts: TopicReturn) =

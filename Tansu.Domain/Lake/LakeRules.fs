@@ -13,14 +13,6 @@ let initial = {
     RecordOrigins = Map.empty
 }
 
-/// The format level that stores the origins of restored topics.
-[<Literal>]
-let OriginsLevel = 3
-
-/// The format level from which every broker finds a table's rows by the fields of their keys.
-[<Literal>]
-let KeyFieldsLevel = 3
-
 /// The report of a table that nobody has written yet.
 let noReport = {
     TableLake = ""
@@ -135,10 +127,9 @@ let bytesFrom (offset: int64) (mostBytes: int64) (partition: Partition) =
     else
         count (partition.Chunks.Count - 1) 0L
 
-/// Whether a table may have deletion vectors. A broker that knows only format level 2 refuses such a table.
-let usesDeletionVectors (state: CatalogState) (topic: Topic) =
-    state.Level >= 3
-    && formatOf topic.Configs = "delta"
+/// Whether a table may have deletion vectors.
+let usesDeletionVectors (topic: Topic) =
+    formatOf topic.Configs = "delta"
     && TopicConfig.effective "tansu.lake.deletion.vectors" topic.Configs = "true"
 
 /// The node that writes a topic's table: one of the live nodes that have its lake. A table never moves to another lake
@@ -173,11 +164,7 @@ let wakeGraceMs (configs: Map<string, string>) = min 300_000L (waitMs configs / 
 /// The rules for a topic's old records, from all its configurations. Records that its table lacks stay until its wait
 /// is over. `awakeMs` is the time for which the calling broker has run without downtime.
 let cleanupOf (state: CatalogState) (nowMs: int64) (awakeMs: int64) (topic: Topic) (configs: Map<string, string>) =
-    let cleanup =
-        if state.Level >= SegmentRolls.Level then
-            { Cleanup.ofConfigs configs with SegmentsSinceMs = ValueSome topic.CreatedAtMs }
-        else
-            Cleanup.ofConfigs configs
+    let cleanup = { Cleanup.ofConfigs configs with SegmentsSinceMs = ValueSome topic.CreatedAtMs }
 
     if
         hasTable topic
@@ -245,10 +232,7 @@ let private tableOf (state: CatalogState) (topicId: TopicId) =
 let decide (state: CatalogState) (command: LakeCommand) = [|
     match command with
     | SetNodeLake(nodeId, url) ->
-        if
-            state.Level >= 2
-            && state.Lake.NodeLakes.TryFind nodeId <> ValueOption.toOption url
-        then
+        if state.Lake.NodeLakes.TryFind nodeId <> ValueOption.toOption url then
             NodeLakeChanged(nodeId, url)
     | ReportTable(topicId, format, report) ->
         match tableOf state topicId with
@@ -299,8 +283,8 @@ let forgetTopic (topicId: TopicId) (state: LakeState) = {
 }
 
 /// The events that give a restored topic its origins, and tie its table to a lake unless the URL is empty.
-let ofRestored (level: int) (topicId: TopicId) (origins: RecordOrigin[]) (lakeUrl: string) = [
-    if level >= OriginsLevel && origins.Length > 0 then
+let ofRestored (topicId: TopicId) (origins: RecordOrigin[]) (lakeUrl: string) = [
+    if origins.Length > 0 then
         OriginsNoted(topicId, origins)
     if lakeUrl <> "" then
         TableReported(topicId, { noReport with TableLake = lakeUrl })

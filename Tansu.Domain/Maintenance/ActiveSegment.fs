@@ -44,10 +44,6 @@ type RecordRun = {
 /// Kafka's rules for rolling a segment.
 [<RequireQualifiedAccess>]
 module SegmentRolls =
-    /// The format level from which compaction leaves the active segment alone.
-    [<Literal>]
-    let Level = 4
-
     /// Continues an earlier replay, or begins anew if the settings or the compacted part have changed.
     let resume (cleanup: Cleanup) (partition: Partition) (known: ActiveSegment | null) : ActiveSegment =
         let dirtyFrom = max partition.CleanedToOffset partition.LogStartOffset

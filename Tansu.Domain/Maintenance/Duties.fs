@@ -8,7 +8,7 @@ open System
 /// The steps of a maintenance run. Each is due once in every run, and finds its work in the state. An enumeration lets
 /// the C# compiler check that every duty is dispatched.
 type Duty =
-    /// Finishes upgrades, restores and topic deletions after a crash, and notes the backlogs of tables.
+    /// Finishes restores and topic deletions after a crash, and notes the backlogs of tables.
     | FinishChanges = 0
     /// Forgets idle producers, transactional ids and committed offsets.
     | ExpireClients = 1

@@ -6,10 +6,6 @@ module Tansu.Domain.LinkPlan
 open System
 open System.Collections.Generic
 
-/// The first format level whose replacements can refer to data objects.
-[<Literal>]
-let Level = 2
-
 /// A file with a lower mean chunk size is merged, in bytes. Its chunks would need too many reads and index rows.
 [<Literal>]
 let private MinMeanChunkBytes = 32768L

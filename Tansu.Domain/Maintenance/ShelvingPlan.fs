@@ -46,15 +46,14 @@ module ShelvingPlan =
     /// The partitions whose pages have to be grouped anew: they have too many, or begin with a branch. Retention
     /// deletes whole pages of the state, so the first one has to list chunks.
     let toRegroup (limits: ShelvingLimits) (cleanup: TopicId -> Cleanup voption) (state: ShardState) = [|
-        if state.Level >= Ledger.Level then
-            for KeyValue(key, partition) in state.Partitions do
-                if
-                    not partition.Pages.IsEmpty
-                    && (partition.Pages[0].Depth > 0
-                        || (partition.Pages.Count >= limits.BranchedAtPages
-                            && branchable (cleanup key.TopicId) partition >= limits.BranchedAtPages))
-                then
-                    key
+        for KeyValue(key, partition) in state.Partitions do
+            if
+                not partition.Pages.IsEmpty
+                && (partition.Pages[0].Depth > 0
+                    || (partition.Pages.Count >= limits.BranchedAtPages
+                        && branchable (cleanup key.TopicId) partition >= limits.BranchedAtPages))
+            then
+                key
     |]
 
     /// The log start offset after retention, if the partition had `pages` in place of its own.
@@ -102,15 +101,14 @@ module ShelvingPlan =
 
     /// The objects that have lost references which the ledger still counts.
     let released (state: ShardState) = [|
-        if state.Level >= Ledger.Level then
-            for KeyValue(name, count) in state.Objects do
-                if count < 0 then
-                    name
+        for KeyValue(name, count) in state.Objects do
+            if count < 0 then
+                name
     |]
 
     /// The objects that only index pages refer to, if they are enough to be worth a change of the ledger.
     let toFile (limits: ShelvingLimits) (state: ShardState) : string[] =
-        if state.Level < Ledger.Level || state.Objects.Count < limits.FiledAtObjects then
+        if state.Objects.Count < limits.FiledAtObjects then
             [||]
         else
             let names = HashSet<string>()
@@ -144,7 +142,7 @@ module ShelvingPlan =
 
     /// The garbage to move into the ledger. A long history makes much of it, which must not cost memory.
     let garbageToFile (state: ShardState) : string[] =
-        if state.Level < Ledger.Level || state.Garbage.Count < MostGarbage then
+        if state.Garbage.Count < MostGarbage then
             [||]
         else
             Seq.toArray state.Garbage.Keys

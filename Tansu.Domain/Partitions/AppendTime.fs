@@ -2,10 +2,6 @@
 [<RequireQualifiedAccess>]
 module Tansu.Domain.AppendTime
 
-/// The format level from which readers take a batch's append time from its chunk.
-[<Literal>]
-let Level = 4
-
 /// The `MaxTimestampMs` of a batch that gets its time from the shard.
 [<Literal>]
 let Unassigned = System.Int64.MinValue

@@ -56,10 +56,6 @@ module SubjectName =
 /// The state of the registry: questions to it, and how events change it.
 [<RequireQualifiedAccess>]
 module Registry =
-    /// The format level that a cluster needs for schemas.
-    [<Literal>]
-    let Level = 2
-
     /// The number that stands for a subject's latest version.
     [<Literal>]
     let Latest = -1

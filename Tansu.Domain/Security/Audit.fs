@@ -50,10 +50,6 @@ type AuditTrail = Map<AuditArea, ImmutableList<AuditRecord>>
 /// The rules of the audit trail. Its limits keep it below 8 MB, and the broker's log has every change in full.
 [<RequireQualifiedAccess>]
 module Audit =
-    /// The format level that stores the trail.
-    [<Literal>]
-    let Level = 2
-
     /// The most records that an area keeps.
     [<Literal>]
     let MostOfArea = 1000

@@ -48,10 +48,6 @@ type LedgerChange = {
 /// The rules of a ledger.
 [<RequireQualifiedAccess>]
 module Ledger =
-    /// The format level from which a shard has a ledger, and branches of index pages.
-    [<Literal>]
-    let Level = 2
-
     /// A ledger without rows.
     let empty = { Parts = [||]; ListedBeforeMs = 0L }
 

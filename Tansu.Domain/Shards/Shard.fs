@@ -11,10 +11,6 @@ module Shard =
     [<Literal>]
     let RemovedTopicMarkMs = 3_600_000L
 
-    /// The format level from which logs have retention epochs.
-    [<Literal>]
-    let EpochLevel = 3
-
     /// The state before the first entry.
     let initial = {
         Partitions = PartitionTable.Empty
@@ -233,7 +229,7 @@ module Shard =
                     let position = context.PayloadPositions.Span[index]
 
                     let timed =
-                        if batch.MaxTimestampMs = AppendTime.Unassigned && state.Level >= AppendTime.Level then
+                        if batch.MaxTimestampMs = AppendTime.Unassigned then
                             { batch with MaxTimestampMs = AppendTime.assign context position current }
                         else
                             batch
@@ -352,7 +348,6 @@ module Shard =
         let known: GroupContext = {
             Settings = settings.Groups
             NowMs = context.NowMs
-            Level = state.Level
             IsDeleted = state.RemovedTopics.ContainsKey
         }
 
@@ -511,21 +506,6 @@ module Shard =
                     batch)
             |> appendBatches settings state context)
 
-    let private raiseEpoch (state: ShardState) epoch = [|
-        if epoch > state.RetentionEpoch then
-            // Only a catalog of this level has epochs. Its upgrade may not have reached the shard yet.
-            if state.Level < EpochLevel then
-                ShardLevelRaised EpochLevel
-
-            ShardEpochRaised epoch
-    |]
-
-    let private isOutdated (state: ShardState) (context: DecideContext) epoch untilMs =
-        if state.Level < EpochLevel then
-            context.NowMs > untilMs
-        else
-            epoch < state.RetentionEpoch
-
     /// Decides one command.
     let rec decide (settings: ShardSettings) (state: ShardState) (command: ShardCommand) (context: DecideContext) =
         match command with
@@ -558,13 +538,13 @@ module Shard =
             inTransaction settings state context transactionalId addition (fun state number ->
                 askGroup settings state context groupId (CommitInTransaction { commit with Number = number }))
         | WriteMarkers markers -> { Events = writeMarkers state context markers; Reply = Done }
-        | RaiseShardLevel level when level <= state.Level -> { Events = [||]; Reply = Done }
-        | RaiseShardLevel level -> { Events = [| ShardLevelRaised level |]; Reply = Done }
-        | RaiseShardEpoch epoch -> { Events = raiseEpoch state epoch; Reply = Done }
-        | Destroy(epoch, untilMs, _) when isOutdated state context epoch untilMs -> {
-            Events = [||]
-            Reply = PlanOutdated
+        | RaiseShardEpoch epoch when epoch > state.RetentionEpoch -> {
+            Events = [| ShardEpochRaised epoch |]
+            Reply = Done
           }
+        | RaiseShardEpoch _
+        | RaiseShardLevel _ -> { Events = [||]; Reply = Done }
+        | Destroy(epoch, _, _) when epoch < state.RetentionEpoch -> { Events = [||]; Reply = PlanOutdated }
         | Destroy(_, _, command) -> decide settings state command context
         | RestorePartitions(bounds, contents, momentMs) -> ShardRestores.partitions state bounds contents momentMs
         | RestorePositions positions -> ShardRestores.positions state positions

@@ -176,19 +176,10 @@ let changeLedger (context: EntryContext) (change: LedgerChange) (state: ShardSta
 
 /// Decides `ChangeLedger`.
 let judgeLedgerChange (state: ShardState) (change: LedgerChange) namedAtMs =
-    if
-        state.Level >= Ledger.Level
-        && namedAtMs >= state.ObjectsCollectedBeforeMs
-        && Ledger.allows change state.Ledger
-    then
+    if namedAtMs >= state.ObjectsCollectedBeforeMs && Ledger.allows change state.Ledger then
         { Events = [| LedgerChanged change |]; Reply = ReplacementsJudged [| true |] }
     else
         { Events = [||]; Reply = ReplacementsJudged [| false |] }
-
-/// Whether the shard's format level can store a page.
-let private isStorable (state: ShardState) (page: IndexPage) =
-    state.Level >= Ledger.Level
-    || (page.Depth = 0 && page.OldestObjectMs = 0L && page.NewestObjectMs = 0L)
 
 /// The events of a replacement, the last one first. Deleted pages that come out of a branch are dropped at once.
 let private replacing (state: ShardState) (request: ChunksToReplace) =
@@ -226,11 +217,7 @@ let judgeReplacements (state: ShardState) (requests: ChunksToReplace[]) namedAtM
     // If several requests name one partition, judge each on the state after the ones before. Refuse objects that
     // may have been deleted meanwhile.
     let judge (state: ShardState, events: ShardEvent list) request =
-        if
-            namedAtMs >= state.ObjectsCollectedBeforeMs
-            && isUnchanged state request
-            && Array.forall (isStorable state) request.New.Pages
-        then
+        if namedAtMs >= state.ObjectsCollectedBeforeMs && isUnchanged state request then
             let after =
                 if isRepeating then
                     replaceChunks here request.New state

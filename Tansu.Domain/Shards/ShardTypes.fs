@@ -46,7 +46,7 @@ type ShardState = {
     Compactor: CompactorClaim voption
     /// The transactional ids that this shard coordinates.
     Transactions: ImmutableDictionary<string, Transaction>
-    /// The format level of the shard's log. A command whose events need a higher one is refused.
+    /// The format level of the shard's log. No rule depends on it: the decider raises it with the first change.
     Level: int
     /// The newest retention epoch of the catalog that the shard was told of.
     RetentionEpoch: int64
@@ -205,13 +205,12 @@ type ShardCommand =
         commit: TransactionalCommit
     /// End a transaction in the partitions and groups of this shard. Another shard coordinates it.
     | WriteMarkers of markers: MarkersToWrite
-    /// Raise the shard's format level to that of the catalog.
+    /// Raise the log to the highest format level, whichever the sender names.
     | RaiseShardLevel of level: int
     /// Raise the shard's retention epoch to that of the catalog.
     | RaiseShardEpoch of epoch: int64
     /// Decide a command that destroys by settings of the catalog. The sender has found this retention epoch in the
-    /// shard, and then checked the settings. A shard of a level without epochs goes by `untilMs`, in milliseconds since
-    /// 1970.
+    /// shard, and then checked the settings. `untilMs` is unused, but part of the messages of the last release.
     | Destroy of epoch: int64 * untilMs: int64 * command: ShardCommand
     /// Begin partitions of a restored topic, and append pages and chunks that another topic had at `momentMs`
     /// (milliseconds since 1970). All or none.

@@ -41,7 +41,7 @@ internal sealed class Archiver(
     /// <summary>Writes at most one new object of each kind. Returns whether that has freed memory.</summary>
     public async Task<bool> ArchiveAsync(bool isMemoryShort, CancellationToken token)
     {
-        if (replica.Current.State.Level < ArchiveRules.Level || limitsOf(isMemoryShort) is not { } limits)
+        if (limitsOf(isMemoryShort) is not { } limits)
         {
             return false;
         }

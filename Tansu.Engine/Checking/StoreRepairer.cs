@@ -40,8 +40,10 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
         await (findings.Any(static finding => finding is { IsOfObject: true, Repair: not null })
             ? opened.KeepMomentOfCopyAsync(cancellationToken)
             : Task.CompletedTask);
+
+        // Lost ends come first, since they keep a broker from starting and raising the format level.
         foreach (var ofLog in findings.Where(static finding => finding.Repair is not null).GroupBy(
-            static finding => finding.Log!))
+            static finding => finding.Log!).OrderBy(static ofLog => ofLog.First().LogEnd is null))
         {
             if (ofLog.First() is { LogEnd: { } end } lost)
             {
@@ -51,6 +53,13 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
             }
 
             var (replica, reader) = await opened.OpenShardAsync(ofLog.Key, cancellationToken);
+            if (replica.Current.State.Level < FormatLevel.Highest)
+            {
+                throw new StoreRefusedException(
+                    $"log {ofLog.Key} has format level {replica.Current.State.Level}, and a repair would raise it. "
+                    + "Start a broker of this version on the store first, or renew a backup with `tansu restore`.");
+            }
+
             var shard = new OpenShard(ofLog.Key, opened.Store.Blobs, replica, reader);
             // A part of the ledger is counted from the index pages, so those are repaired first.
             foreach (var finding in ofLog.OrderBy(static finding => finding.Part is not null))
@@ -101,7 +110,7 @@ public sealed class StoreRepairer(Func<StoreOptions, Task<IStore>> openAsync, St
 
         async Task<bool> ReplacePageAsync(IndexPage old, IReadOnlyList<Chunk> oldChunks, Chunk[] chunks)
         {
-            var writer = new PageWriter(shard.Name, known.State.Level, (NextName(), namedAtMs));
+            var writer = new PageWriter(shard.Name, (NextName(), namedAtMs));
             writer.Drop(oldChunks);
             if (await writer.RequestAsync(
                 shard.Reader, finding.Key, known.State, old, [writer.Add(chunks)], 0, cancellationToken) is not { } request)

@@ -110,7 +110,7 @@ public sealed class Cluster : IAsyncDisposable
         Schemas = SchemasOf(logs);
         _tables = Lake is null ? null : TablesOf(logs, Lake);
 
-        var history = new HistoryOptions(options, options.HistoryIn(store), StateBudget, Lake);
+        var history = new HistoryOptions(options, options.HistoryIn(store), StateBudget);
         var holds = new HoldKeeper(new HoldStore(store.FirstBlobs), catalog, Self, history.Limits.Most, options);
         History = new ClusterHistory(identity, store, catalog, shards, Schemas, holds, history);
         logs.ShardOpener.Holds = holds;
@@ -427,10 +427,6 @@ public sealed class Cluster : IAsyncDisposable
     public Task<CatalogReply> SubmitAsync(CatalogCommand command, TimeSpan timeout) =>
         _catalog.SubmitAsync(command, timeout);
 
-    /// <summary>Raises the level of each shard that is below the catalog's. Writes nothing if none is.</summary>
-    /// <exception cref="TimeoutException">The store did not answer in time.</exception>
-    public Task FinishUpgradeAsync(TimeSpan timeout) => _catalog.FinishUpgradeAsync(timeout);
-
     /// <summary>
     /// Reads other brokers' entries in the catalog. Call it once before telling a client that a topic does not exist.
     /// </summary>
@@ -678,7 +674,7 @@ public sealed class Cluster : IAsyncDisposable
         {
             var isCopy = logs.ShardOpener.IsCopy;
             var opened = await SchemaLog.OpenAsync(
-                logs.Store, _options, logs.ReplicaOptions, schemaBytes, isCopy, () => _catalog.State.Level, token);
+                logs.Store, _options, logs.ReplicaOptions, schemaBytes, isCopy, token);
             _ = EndOnRollbackAsync(opened.Replica.Completion);
             return opened;
         }

@@ -144,6 +144,7 @@ internal sealed class ClusterOpener(ClusterOptions options, CancellationToken to
             return new(alone, registry, ids, backlogs, newCopy);
         }
 
+        await RejectOlderBrokersAsync(store, identity, catalog.Current);
         await (options.Regions?.Admission ?? Task.CompletedTask);
         options.Regions?.NotePredecessors(
             catalog.Current.State.Nodes.Values.Select(static node => node.LeaseUntilMs),
@@ -198,8 +199,9 @@ internal sealed class ClusterOpener(ClusterOptions options, CancellationToken to
                 var past = PastCluster.Of(new RetryingStore(store, options.Patience), identity);
                 recovery = new(before, catalogLog, shards, past, options);
                 await recovery.ReportAsync(options.StartTimeout, token).WaitAsync(token);
-                shardOpener.HasLostCommits = recovery.HasLoss;
             }
+
+            await RaiseLevelsAsync(catalog, shards).WaitAsync(token);
         }
 
         shardOpener.LeaderEpoch = shards.PinLeaderEpoch();
@@ -210,6 +212,49 @@ internal sealed class ClusterOpener(ClusterOptions options, CancellationToken to
         {
             NewCopy = newCopy,
         };
+    }
+
+    /// <summary>Keeps the first write, which raises an older cluster, from ending a running broker.</summary>
+    private async Task RejectOlderBrokersAsync(IStore store, ClusterObject identity, Published<CatalogState> catalog)
+    {
+        if (catalog.State.Level == FormatLevel.Highest)
+        {
+            return;
+        }
+
+        Node[] leased = [.. catalog.State.Nodes.Values.Where(node => node.LeaseUntilMs > catalog.TimeMs)];
+        var answers = store.Limits.IsShared && options.IsTooOldAsync is { } askAsync
+            ? await Task.WhenAll(leased.Select(node => askAsync(node, identity.ClusterId, token)))
+            : [];
+        var change = $"from format level {catalog.State.Level} to {FormatLevel.Highest}";
+        if (Array.IndexOf(answers, true) is >= 0 and var index)
+        {
+            throw new StoreRefusedException(
+                $"{store.Description} must be raised {change}, which broker {leased[index].Id} at "
+                + $"{leased[index].Host}:{leased[index].Port} cannot read. Stop all older brokers first.");
+        }
+
+        options.OnNotice?.Invoke(
+            $"Raising the cluster {change}. Versions before {FormatLevel.firstVersion(FormatLevel.Highest)} will no "
+            + "longer open it, and compacted topics keep overwritten values for up to segment.ms longer");
+    }
+
+    /// <summary>
+    /// Raises the logs that the start has not written to. Each rises by itself, so the next start continues after a
+    /// crash. No rise precedes the registration, whose entry must be the first to end the downtime.
+    /// </summary>
+    private async Task RaiseLevelsAsync(CatalogReplica catalog, ShardSet shards)
+    {
+        const int Level = FormatLevel.Highest;
+        var timeout = options.StartTimeout;
+        if (catalog.Current.State.Level < Level)
+        {
+            await catalog.SubmitAsync(CatalogCommand.NewRaiseClusterLevel(Level, false), Payload.None, timeout);
+        }
+
+        await Task.WhenAll(shards
+            .Where(static shard => shard.Current.State.Level < Level)
+            .Select(shard => shard.SubmitAsync(ShardCommand.NewRaiseShardLevel(Level), Payload.None, timeout)));
     }
 
     /// <summary>Returns the settings that all logs share.</summary>

@@ -22,8 +22,11 @@ public sealed record ClusterOptions : CommonOptions
     /// <summary>Number of shards of a new cluster (<c>--shards</c>). An existing cluster keeps its number.</summary>
     public int ShardCount { get; init; } = 1;
 
-    /// <summary>The format level of a new cluster. An existing one keeps its own.</summary>
+    /// <summary>The format level at which a new cluster's logs begin. Only tests lower it.</summary>
     public int NewClusterLevel { get; init; } = FormatLevel.Highest;
+
+    /// <summary>Asks whether a node's address has a broker of this cluster id that cannot read level 4.</summary>
+    public Func<Node, string, CancellationToken, Task<bool>>? IsTooOldAsync { get; init; }
 
     /// <summary>The timeline of the database on which the store was opened; 0 for a store without timelines.</summary>
     public long StoreTimeline { get; init; }

@@ -14,7 +14,7 @@ internal static class DataStoreAttachment
     private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(5);
 
     /// <summary>Checks the label of the data store, or labels an empty one if the cluster has none yet.</summary>
-    /// <exception cref="StoreRefusedException">The store is wrong, or the format level too low.</exception>
+    /// <exception cref="StoreRefusedException">The store is wrong.</exception>
     public static async Task ConnectAsync(
         DataStoreConnection data,
         ClusterObject identity,
@@ -22,11 +22,6 @@ internal static class DataStoreAttachment
         ClusterOptions options,
         CancellationToken cancellationToken)
     {
-        if (FormatLevel.require(2, "A data store", catalog.Level) is { IsSome: true, Value: Refusal.FormatLevelTooLow low })
-        {
-            throw new StoreRefusedException($"{low.reason} Until then, start without --data-store.");
-        }
-
         if (!catalog.DataStore.TryGet(out var attached))
         {
             data.Expect(ClusterIdentity.NameOf(identity), attached: null);

@@ -74,11 +74,8 @@ internal sealed class ShardOpener(
     /// <summary>The leader epoch of all partitions. Set it before any record is read.</summary>
     public int LeaderEpoch { get; set; }
 
-    /// <summary>Whether this broker has seen the store lose commits. No epoch shows that below level 4.</summary>
-    public bool HasLostCommits { get; set; }
-
     /// <summary>Whether the cluster has gone back: as a copy, by a promotion or by a rollback.</summary>
-    public bool IsCopy => identity.CopyOf.Length > 0 || LeaderEpoch > 0 || HasLostCommits;
+    public bool IsCopy => identity.CopyOf.Length > 0 || LeaderEpoch > 0;
 
     /// <summary>Knows the objects that forks and restores need. Set it before the first pass.</summary>
     public HoldKeeper? Holds { get; set; }

@@ -34,7 +34,7 @@ public sealed class ClusterCopy : IAsyncDisposable
         (_request, _source, _moment) = (request, source, moment);
         _newestObjectMs = moment.Shards.Index().Max(static shard => NewestObjectMs(shard.Index, shard.Item));
         _identity = ClusterIdentity.Propose(
-            clusterId: null, source.Identity.ShardCount, moment.Level, request.TimeProvider);
+            clusterId: null, source.Identity.ShardCount, FormatLevel.Highest, request.TimeProvider);
         _identity.CopyOf = ClusterIdentity.NameOf(source.Identity);
         if (request.IsFork)
         {
@@ -66,11 +66,11 @@ public sealed class ClusterCopy : IAsyncDisposable
                 () => source.RequireOwnHoldAsync(request.TimeProvider.GetUtcNow(), cancellationToken),
                 cancellationToken);
             var moment = await ClusterMoment.ReadAsync(source, request, cancellationToken);
-            if (request is { IsFork: true, ForkLife: not null }
-                && FormatLevel.require(HistoryRules.Level, "A fork", moment.LatestCatalog.Level)
-                    is { IsSome: true, Value: Refusal.FormatLevelTooLow low })
+            if (request is { IsFork: true, ForkLife: not null } && moment.LatestCatalog.Level == FormatLevel.Lowest)
             {
-                throw new RestoreException(low.reason);
+                throw new RestoreException(
+                    "the source has format level 1, whose brokers would delete a fork's objects. Start a broker of "
+                    + "this version on it first.");
             }
 
             var copy = new ClusterCopy(request, source, moment);
@@ -226,7 +226,7 @@ public sealed class ClusterCopy : IAsyncDisposable
             Plan.From,
             $"as of {HistoryRules.momentText(_moment.TimeMs)}");
         var record = Audit.records(NowMs, _request.Actor, [change])[0];
-        var shards = Restoration.shardsOfCopy(_moment.Level, _moment.TimeMs, NowMs, states);
+        var shards = Restoration.shardsOfCopy(_moment.TimeMs, NowMs, states);
         var (latest, past, random) = (_moment.LatestCatalog, _moment.Catalog, Random.Shared.Next());
         var catalog =
             Restoration.catalogOfCopy(_moment.Past.Settings, _request.IsFork, record, random, latest, past, shards);
@@ -285,7 +285,7 @@ public sealed class ClusterCopy : IAsyncDisposable
     private async Task<Hold?> HoldAsync(CancellationToken cancellationToken)
     {
         if ((_request.IsFork ? _request.ForkLife : RestoreHold) is not { } life
-            || _moment.LatestCatalog.Level < HistoryRules.Level)
+            || _moment.LatestCatalog.Level == FormatLevel.Lowest)
         {
             return null;
         }

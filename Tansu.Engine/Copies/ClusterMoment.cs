@@ -46,9 +46,6 @@ internal sealed class ClusterMoment
     /// <summary>The last entry of each log, with its time.</summary>
     public Dictionary<string, (long Entry, long TimeMs)> LogEnds { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>The format level of a copy.</summary>
-    public int Level => Restoration.levelOfCopy(LatestCatalog, LatestShards);
-
     public CatalogState Catalog { get; private set; } = null!;
 
     /// <summary>The shards, without the partitions of topics that the catalog lacks.</summary>

@@ -151,7 +151,7 @@ internal sealed class CopyTarget : IAsyncDisposable
 
         if (schemas is var (state, log))
         {
-            var registryCodec = new RegistryCodec(() => catalog.Level);
+            var registryCodec = new RegistryCodec();
             var registry = await CopyTextsAsync(state, log, registryCodec, entries, cancellationToken);
             var texts = SchemaTexts.OldestEntry(registry);
             finishing.Add(await ReplaceAsync(SchemaLog.Name, registryCodec, registry, texts));
@@ -362,7 +362,7 @@ internal sealed class CopyTarget : IAsyncDisposable
         {
             var number = await AppendAsync(
                 SchemaLog.Name,
-                (id, previous) => codec.EncodeEntry(id, previous, _moment.TimeMs, [.. texts], state),
+                (id, previous) => codec.EncodeEntry(id, previous, _moment.TimeMs, [.. texts]),
                 cancellationToken);
             texts.ForEach(one => entries[one.schemaGuid] = number);
         }

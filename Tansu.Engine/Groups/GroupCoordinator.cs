@@ -106,9 +106,7 @@ public sealed class GroupCoordinator
         long CommitEntry() => Known(groupId).Members.TryGetValue(memberId, out var member) ? member.CommitEntry : 0;
         var known = CommitEntry();
         var commit = new GroupCommit(memberId, instanceId, generation, _nonce, known, offsets);
-
-        // Below that level the writer may be an older broker, which takes only the plain command.
-        var command = retentionMs != -1 && _replica.Current.State.Level >= GroupOffsets.RetentionLevel
+        var command = retentionMs != -1
             ? GroupCommand.NewCommitWithRetention(commit, retentionMs)
             : GroupCommand.NewCommitOffsets(commit);
         var reply = await AskAsync(groupId, command, timeout);

@@ -67,7 +67,6 @@ internal sealed class ClusterDuties(
 
     public IEnumerable<Func<Task>> FinishChanges() => Steps(
         FinishChangesAsync,
-        () => catalog.FinishUpgradeAsync(options.StoreTimeout),
         FinishRemovalsAsync,
         () => TableHealth.NoteBacklogsAsync(catalog, shards, nodes, options));
 

@@ -1,4 +1,3 @@
-using Tansu.Domain;
 using Tansu.Engine.Background;
 using Tansu.Log;
 
@@ -13,8 +12,6 @@ internal sealed class UrgentArchiving(ShardSet shards, StateBudget budget, Commo
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(5);
 
-    private bool _hasAdvisedUpgrade;
-
     /// <summary>Wake the job while memory is short.</summary>
     public Job Job => field ??= new Job("archiving", RunAsync)
     {
@@ -27,14 +24,6 @@ internal sealed class UrgentArchiving(ShardSet shards, StateBudget budget, Commo
         foreach (var shard in shards.All.Where(shard => shard.Replica.IsRead && budget.IsLastingLarge))
         {
             hasFreed |= await shard.Archiver.ArchiveAsync(isMemoryShort: true, stopping);
-            if (shard.Replica.Current.State.Level < ArchiveRules.Level && !_hasAdvisedUpgrade)
-            {
-                _hasAdvisedUpgrade = true;
-                options.OnNotice?.Invoke(
-                    "The cluster's state uses more than half of its memory budget. Run `tansu cluster upgrade`: format "
-                    + $"level {ArchiveRules.Level} and later move idle producers, transactional ids and groups to the "
-                    + "store");
-            }
         }
 
         if (hasFreed || !budget.IsLastingLarge)

@@ -144,33 +144,6 @@ internal sealed class TableJob
         Turn = TakeTurnAsync(config, cancellationToken);
     }
 
-    /// <summary>
-    /// Gives a restored topic its offsets in the table of its origins, with a commit that has no rows. Below format
-    /// level 3 the catalog cannot tell the table's writer of origins.
-    /// </summary>
-    /// <exception cref="LakeException">The table cannot be written.</exception>
-    public static async Task HandOverAsync(
-        LakeConnection lake,
-        TimeProvider clock,
-        Topic topic,
-        RecordOrigin[] origins,
-        CancellationToken cancellationToken)
-    {
-        var settings = SettingsOf(topic, LakeRules.configOf(topic.Configs)) with { Origins = OriginsOf(origins) };
-        while (true)
-        {
-            var table = await Table.OpenAsync(lake.Files, settings, clock, lake.Catalog, cancellationToken);
-            using var writer = table.StartCommit();
-            if (table.NextOffsets.Count == 0 || await writer.CommitAsync(table.NextOffsets, cancellationToken))
-            {
-                return;
-            }
-
-            var pause = TimeSpan.FromMilliseconds(TableScheduleModule.FirstPauseMs);
-            await Task.Delay(pause, clock, cancellationToken);
-        }
-    }
-
     private static TableOrigin[] OriginsOf(RecordOrigin[] origins) =>
         Array.ConvertAll(origins, static one => new TableOrigin(one.OriginId.Value, one.OriginEnds));
 
@@ -253,8 +226,7 @@ internal sealed class TableJob
             var (begunMs, ends) = (NowMs, Ends.ToArray());
             var laterEnds = config.LakeUpserts ? await ReadEndsAsync().WaitAsync(cancellationToken) : ends;
             var origins = LakeRules.originsOf(_catalog.State, _topic.Id);
-            var schemas = await ValueSchemas.ReadAsync(_schemas, _topic, origins, config, _catalog.State.Level)
-                .WaitAsync(cancellationToken);
+            var schemas = await ValueSchemas.ReadAsync(_schemas, _topic, origins, config).WaitAsync(cancellationToken);
             schemas?.Access = new TableAccess(_catalog, _options.AclPolicyOf, _options.StoreTimeout);
             await ClaimAsync(table, cancellationToken);
 
@@ -352,7 +324,7 @@ internal sealed class TableJob
             Origins = _origins,
             PromotionEpoch = _epochs[^1],
             MemoryBytes = _options.TurnBytes,
-            UsesDeletionVectors = LakeRules.usesDeletionVectors(_catalog.State, _topic),
+            UsesDeletionVectors = LakeRules.usesDeletionVectors(_topic),
             AddsDeletionVectors = _topic.Configs.ContainsKey("tansu.lake.deletion.vectors"),
         };
         if (_table is not null && settings == _settings && IsAsReported(_table))

@@ -86,7 +86,7 @@ internal sealed class TableKeeper : IAsyncDisposable
 
     private async Task<Pause> RunAsync(CancellationToken stopping)
     {
-        // The cluster was at format level 1, or a second broker of the node has removed the lake.
+        // A second broker of the node may have removed the lake.
         if (!_catalog.State.Lake.NodeLakes.ContainsKey(_options.NodeId))
         {
             await _catalog.SubmitIfNewAsync(Announcement(_options.NodeId, _options.Lake), _options.StoreTimeout)

@@ -25,8 +25,7 @@ internal static class TablePreview
         Workspace.Keep(memoryBytes, "The preview");
         long[] ends = [.. Enumerable.Range(0, topic.PartitionCount)
             .Select(index => PartitionModule.lastStableOffset(shards.PartitionOf(topic, index)))];
-        var schemas = await ValueSchemas.ReadAsync(
-            registry, topic, LakeRules.originsOf(catalog, topic.Id), config, catalog.Level);
+        var schemas = await ValueSchemas.ReadAsync(registry, topic, LakeRules.originsOf(catalog, topic.Id), config);
         schemas?.MayReadSubject = mayReadSubject;
         schemas?.Access = access;
         var sample = new TableSample(

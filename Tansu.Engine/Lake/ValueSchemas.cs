@@ -52,10 +52,10 @@ internal sealed class ValueSchemas
 
     /// <summary>
     /// Reads the registry, which then has the schemas of all records that were stored before. Returns null if the
-    /// table needs no schemas. The cluster's format level decides whether those of keys count.
+    /// table needs no schemas.
     /// </summary>
     public static async Task<ValueSchemas?> ReadAsync(
-        SchemaRegistry registry, Topic topic, RecordOrigin[] origins, TableConfig config, int level = 0)
+        SchemaRegistry registry, Topic topic, RecordOrigin[] origins, TableConfig config)
     {
         if (config.LakeSchema == "none")
         {
@@ -71,8 +71,7 @@ internal sealed class ValueSchemas
         // Without such a proof, any bytes that begin with a zero would count as the name of a schema.
         var isCdc = LakeRules.readsChanges(topic);
         var hasValues = rule is not null || config.LakeSchema == "id" || isCdc || Exists(subject);
-        var hasKeys = config.LakeUpserts && level >= LakeRules.KeyFieldsLevel
-            && (keyRule?.NamesSchema ?? (isCdc || Exists(keySubject)));
+        var hasKeys = config.LakeUpserts && (keyRule?.NamesSchema ?? (isCdc || Exists(keySubject)));
         if (!hasValues && !hasKeys)
         {
             return null;

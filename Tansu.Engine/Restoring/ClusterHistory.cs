@@ -159,7 +159,7 @@ public sealed class ClusterHistory
         CancellationToken cancellationToken,
         bool withGroups = true)
     {
-        await RequireLevelAsync();
+        await _catalog.CatchUpAsync(_options.StoreTimeout);
         var deleted = _catalog.State.History.DeletedTopics.FindLast(one => one.DeletedName == source);
         var atMs = momentMs ?? deleted?.DeletedAtMs ?? throw new RestoreException(
             $"there is no deleted topic named {source}. `tansu topic list --deleted` shows the recoverable topics.");
@@ -217,16 +217,6 @@ public sealed class ClusterHistory
 
     private static TopicRestorePlan Warn(TopicRestorePlan plan, string warning) =>
         plan with { Warnings = [.. plan.Warnings, warning] };
-
-    private async Task RequireLevelAsync()
-    {
-        await _catalog.CatchUpAsync(_options.StoreTimeout);
-        if (FormatLevel.require(HistoryRules.Level, "Restoring a topic", _catalog.State.Level)
-            is { IsSome: true, Value: Refusal.FormatLevelTooLow low })
-        {
-            throw new RestoreException(low.reason);
-        }
-    }
 
     private DeletedTopic FindDeleted(string name, string id) =>
         _catalog.State.History.DeletedTopics.FindLast(one => one.DeletedName == name && new Deletion(one).Id == id)

@@ -16,7 +16,7 @@ internal sealed record HistoryLimits(TimeSpan Usual, TimeSpan Most, bool StoreFo
 
     /// <summary>The time that was set, or the default.</summary>
     public TimeSpan WantedOf(CatalogState catalog) =>
-        catalog.Level < HistoryRules.Level || StoreForgets ? TimeSpan.Zero
+        StoreForgets ? TimeSpan.Zero
         : catalog.History.KeptMs.TryGet(out var keptMs) ? TimeSpan.FromMilliseconds(keptMs)
         : Disk is { Level: > RoomLevel.Ample } ? TimeSpan.Zero
         : Usual;

@@ -1,4 +1,3 @@
-using Tansu.Lake.Storage;
 using Tansu.Log;
 
 namespace Tansu.Engine.Restoring;
@@ -6,14 +5,11 @@ namespace Tansu.Engine.Restoring;
 /// <summary>The settings with which a broker reads its history and restores topics.</summary>
 internal sealed record HistoryOptions : CommonOptions
 {
-    public HistoryOptions(CommonOptions common, HistoryLimits limits, StateBudget stateBudget, LakeConnection? lake)
-        : base(common) => (Limits, StateBudget, Lake) = (limits, stateBudget, lake);
+    public HistoryOptions(CommonOptions common, HistoryLimits limits, StateBudget stateBudget)
+        : base(common) => (Limits, StateBudget) = (limits, stateBudget);
 
     public HistoryLimits Limits { get; }
 
     /// <summary>The memory of the present states, beside which a past one has to fit.</summary>
     public StateBudget StateBudget { get; }
-
-    /// <summary>The lake of this broker; null for none.</summary>
-    public LakeConnection? Lake { get; }
 }

@@ -40,10 +40,8 @@ internal sealed class PastCluster(
             new ShardCodec(),
             cancellationToken);
 
-    /// <summary>Opens the log of schemas. A caller that appends to it provides the cluster's format level.</summary>
-    public Task<PastLog<RegistryState, RegistryEvent>> SchemasAsync(
-        CancellationToken cancellationToken, Func<int>? clusterLevel = null) =>
-        OpenAsync(SchemaLog.Name, new RegistryDecider(), new RegistryCodec(clusterLevel), cancellationToken);
+    public Task<PastLog<RegistryState, RegistryEvent>> SchemasAsync(CancellationToken cancellationToken) =>
+        OpenAsync(SchemaLog.Name, new RegistryDecider(), new RegistryCodec(), cancellationToken);
 
     /// <summary>Makes the refusal of a moment that the history does not reach.</summary>
     public static RestoreException Unreachable(long momentMs, Exception? cause = null) => new(

@@ -4,8 +4,6 @@ using Tansu.Codec;
 using Tansu.Domain;
 using Tansu.Domain.Schemas;
 using Tansu.Engine.Compaction;
-using Tansu.Engine.Lake;
-using Tansu.Lake;
 using Tansu.Log;
 
 namespace Tansu.Engine.Restoring;
@@ -52,9 +50,6 @@ internal sealed class TopicRestore
     /// <summary>Whether the restore undoes a deletion. An earlier moment of a deleted topic does not.</summary>
     private readonly bool _isUndelete;
 
-    /// <summary>Whether this broker has to commit to the table, because the format level stores no origins.</summary>
-    private readonly bool _handsTableOver;
-
     public TopicRestore(
         PastTopic source,
         string name,
@@ -84,7 +79,6 @@ internal sealed class TopicRestore
             source.Catalog,
             catalog.State,
             registry));
-        _handsTableOver = catalog.State.Level < LakeRules.OriginsLevel && TableLake is not null;
         Plan = new TopicRestorePlan(
             TopicParts.topicAfter(_steps, topic),
             source.MomentMs,
@@ -113,8 +107,8 @@ internal sealed class TopicRestore
 
     private RecordOrigin[] Origins => _steps.OfType<ReturnStep.NoteOrigins>().Single().origins;
 
-    /// <summary>The lake of the source's table, or empty; null unless the new topic goes on with that table.</summary>
-    private string? TableLake => _steps.OfType<ReturnStep.ContinueTable>().SingleOrDefault()?.lakeUrl;
+    /// <summary>The lake of the table that the new topic continues; empty for none.</summary>
+    private string TableLake => _steps.OfType<ReturnStep.ContinueTable>().SingleOrDefault()?.lakeUrl ?? "";
 
     /// <summary>Checks that the objects still exist, and that the catalog takes the topic. Changes nothing.</summary>
     public async Task ValidateAsync()
@@ -126,11 +120,6 @@ internal sealed class TopicRestore
         }
 
         await BeginAsync(validateOnly: true);
-        if (_handsTableOver
-            && (_options.Lake is not { } lake || (TableLake!.Length > 0 && TableLake != lake.Files.Url)))
-        {
-            throw TableUnreachable("this broker is not configured with its lake");
-        }
     }
 
     /// <summary>Makes the topic.</summary>
@@ -160,13 +149,7 @@ internal sealed class TopicRestore
             }
 
             await Archived.RestoreAsync(onStep, cancellationToken);
-            if (_handsTableOver)
-            {
-                onStep("transferring the table");
-                await HandTableOverAsync(cancellationToken);
-            }
-
-            var finish = CatalogCommand.NewFinishRestore(Plan.Topic, Undeleted, Origins, TableLake ?? "");
+            var finish = CatalogCommand.NewFinishRestore(Plan.Topic, Undeleted, Origins, TableLake);
             var groups = new PausedGroups(Plan.Topic, _catalog, _present, _options);
             await ClaimNameAsync(finish, submit, () => groups.PauseAsync(onStep, cancellationToken));
         }
@@ -191,26 +174,9 @@ internal sealed class TopicRestore
                 Refusal.InvalidConfig { reason: var reason } => reason,
                 Refusal.InvalidPartitions { reason: var reason } => reason,
                 Refusal.InvalidRequest { reason: var reason } => reason,
-                Refusal.FormatLevelTooLow { reason: var reason } => reason,
                 Refusal.PolicyViolation { reason: var reason } => reason,
                 _ => "the topic cannot be added to the metadata log.",
             });
-        }
-    }
-
-    private static RestoreException TableUnreachable(string reason) => new(
-        $"the topic has a table, and {reason}. Below format level {LakeRules.OriginsLevel} the restore must commit to "
-        + "the table. Use a broker that can, run `tansu cluster upgrade`, or choose another name with --as.");
-
-    private async Task HandTableOverAsync(CancellationToken cancellationToken)
-    {
-        try
-        {
-            await TableJob.HandOverAsync(_options.Lake!, _options.TimeProvider, Plan.Topic, Origins, cancellationToken);
-        }
-        catch (LakeException failure)
-        {
-            throw TableUnreachable(failure.Message.TrimEnd('.'));
         }
     }
 

@@ -39,7 +39,6 @@ internal sealed class SchemaLog : ICommitObserver<RegistryEvent>, IAsyncDisposab
         ReplicaOptions replicaOptions,
         long cacheBytes,
         bool isCopy,
-        Func<int> clusterLevel,
         CancellationToken cancellationToken)
     {
         var log = await store.OpenLogAsync(Name, cancellationToken);
@@ -54,9 +53,8 @@ internal sealed class SchemaLog : ICommitObserver<RegistryEvent>, IAsyncDisposab
             OnSnapshot = null,
         };
         var decider = new RegistryDecider(isCopy);
-        var codec = new RegistryCodec(clusterLevel);
         var replica = await RegistryReplica.OpenAsync(
-            log, store.PayloadBlobs, decider, codec, opened, replicaOptions, cancellationToken);
+            log, store.PayloadBlobs, decider, new RegistryCodec(), opened, replicaOptions, cancellationToken);
         try
         {
             await LateLog.RequireSameStoreAsync(replica.Current.Note, replicaOptions);

@@ -96,7 +96,6 @@ public sealed class SchemaRegistrar(SchemaRegistry registry, TimeProvider clock,
                 draft.RequireNoFlaw();
             }
 
-            await registry.RequireLevelForAsync(draft.Schema);
             if (request is { Id: null, IsForced: false } && Registry.mode(subject, state) == RegistryMode.ReadWrite
                 && await ProblemsAsync(state, subject, draft, only: null) is [_, ..] problems)
             {

@@ -142,17 +142,13 @@ public sealed class SchemaRegistry : IAsyncDisposable
     /// <summary>Submits a command. The first one gives the cluster its log of schemas.</summary>
     /// <param name="command">The command.</param>
     /// <param name="auditAsync">Gets the changes that the command has made, unless there are none.</param>
-    /// <exception cref="RegistryException">The rules refuse the command, or the format level is too low.</exception>
+    /// <exception cref="RegistryException">The rules refuse the command.</exception>
     public async Task<RegistryReply> SubmitAsync(RegistryCommand command, Func<AuditedChange[], Task>? auditAsync = null)
     {
         Workspace.BeginChange();
         if (!_catalog.State.HasSchemaLog)
         {
             await _catalog.CatchUpAsync(_options.StoreTimeout);
-            if (Catalog.addSchemaLog(_catalog.State) is { IsError: true, ErrorValue: Refusal.FormatLevelTooLow low })
-            {
-                throw new RegistryException(RegistryError.NotPermitted, low.reason);
-            }
 
             // Create the log first: a check that only reads must find each log that the catalog names.
             await OpenAsync();
@@ -188,20 +184,6 @@ public sealed class SchemaRegistry : IAsyncDisposable
 
         await (opening ?? Task.CompletedTask).Settled();
         await (_log?.Replica.StopAsync(grace) ?? Task.CompletedTask);
-    }
-
-    /// <summary>Refuses a schema while a broker may run that would fail all its records.</summary>
-    internal async Task RequireLevelForAsync(Schema schema)
-    {
-        if (schema.NeedsLevel3 && _catalog.State.Level < 3)
-        {
-            await _catalog.CatchUpAsync(_options.StoreTimeout);
-            if (FormatLevel.require(3, "A schema that Tansu 0.2.0 cannot parse", _catalog.State.Level)
-                is { IsValueSome: true, Value: Refusal.FormatLevelTooLow low })
-            {
-                throw new RegistryException(RegistryError.NotPermitted, low.reason);
-            }
-        }
     }
 
     private static (string Context, int Id, Guid Guid)? Locate(RegistryState state, int id, Guid? wanted, string? subject)

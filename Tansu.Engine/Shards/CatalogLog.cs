@@ -8,9 +8,9 @@ namespace Tansu.Engine;
 using CatalogReplica = Replica<CatalogState, CatalogCommand, CatalogEvent, CatalogReply>;
 
 /// <summary>
-/// The catalog as this broker sees it. Brings the shards in line with it: with its level, its retention epoch and its
-/// deleted topics. The catalog's event is the decision, so any broker can do the rest after a crash. Safe to use from
-/// any thread. Each asynchronous call throws <see cref="TimeoutException"/> if the store does not answer in time.
+/// The catalog as this broker sees it. Brings the shards in line with it: with its retention epoch and its deleted
+/// topics. The catalog's event is the decision, so any broker can do the rest after a crash. Safe to use from any
+/// thread. Each asynchronous call throws <see cref="TimeoutException"/> if the store does not answer in time.
 /// </summary>
 internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardSet shards, long storeTimeline)
 {
@@ -125,21 +125,6 @@ internal sealed class CatalogLog(CatalogReplica replica, LogGuard? guard, ShardS
     /// <summary>Drops the topics that are still being removed from all shards: their spreads are not known.</summary>
     public Task FinishRemovalsAsync(TimeSpan timeout) =>
         TopicRemoval.FinishAsync(replica, shards, State.TopicsBeingRemoved.Values, timeout);
-
-    /// <summary>
-    /// Raises the level of each shard that is below the catalog's, which keeps older brokers out. Also notes the
-    /// timeline, which lower levels cannot store.
-    /// </summary>
-    public async Task FinishUpgradeAsync(TimeSpan timeout)
-    {
-        RequestTicket.Exempt();
-        var level = State.Level;
-        var command = ShardCommand.NewRaiseShardLevel(level);
-        await Task.WhenAll(shards
-            .Where(shard => shard.Current.State.Level < level)
-            .Select(async shard => await shard.SubmitAsync(command, Payload.None, timeout))
-            .Append(NoteTimelineAsync(timeout)));
-    }
 
     /// <summary>Notes the database's timeline if it is new. After a failover, that begins a leader epoch.</summary>
     public async Task NoteTimelineAsync(TimeSpan timeout)

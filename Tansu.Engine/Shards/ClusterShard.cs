@@ -30,9 +30,6 @@ public sealed record ClusterShard(
     /// <summary>The records of <c>__consumer_offsets</c> about the shard's groups.</summary>
     public required GroupRecords GroupRecords { get; init; }
 
-    /// <summary>Stamps the batches of topics with LogAppendTime.</summary>
-    public AppendClock AppendClock { get; } = new(Replica);
-
     /// <inheritdoc cref="ShardObserver.RecentBatches"/>
     public RecentBatches? RecentBatches => Observer?.RecentBatches;
 

@@ -136,7 +136,7 @@ internal sealed class DeadLetters(
         var (index, bytes) = (sourcePartition % target.PartitionCount, batch.Build());
         var shard = shards.Of(target, index);
         return Config(target, "message.timestamp.type") == "LogAppendTime"
-            ? shard.AppendClock.SubmitAsync(nowMs, stamp => SubmitAsync(stamp.Apply(bytes)))
+            ? SubmitAsync(AppendStamp.Apply(bytes, nowMs))
             : SubmitAsync(nowMs);
 
         Task<ShardReply> SubmitAsync(long maxTimestampMs)

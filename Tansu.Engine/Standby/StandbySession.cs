@@ -52,12 +52,6 @@ internal sealed class StandbySession : IAsyncDisposable
     public static async Task<StandbySession> OpenAsync(
         FollowedCluster cluster, StorePair stores, FollowOptions options, TimeSpan timeout, CancellationToken token)
     {
-        if (FormatLevel.require(StandbyRules.Level, "A standby", cluster.Catalog.State.Level) is
-            { IsSome: true, Value: Refusal.FormatLevelTooLow low })
-        {
-            throw new RestoreException(low.reason);
-        }
-
         if (cluster.Identity.ParentUrl.Length > 0)
         {
             throw new RestoreException(
@@ -145,7 +139,7 @@ internal sealed class StandbySession : IAsyncDisposable
         await (store.Limits.NeedsVerification
             ? StoreVerifier.CheckAsync(store.First, options.Patience, token)
             : Task.CompletedTask);
-        var identity = ClusterIdentity.Propose(of.ClusterId, of.ShardCount, StandbyRules.Level, options.TimeProvider);
+        var identity = ClusterIdentity.Propose(of.ClusterId, of.ShardCount, FormatLevel.Highest, options.TimeProvider);
         (identity.CreatedAtMs, identity.CopyOf, identity.StoreId) = (of.CreatedAtMs, of.CopyOf, RandomGuid.Next());
         await store.GetOrCreateClusterAsync(ClusterIdentity.Encode(identity), token);
     }

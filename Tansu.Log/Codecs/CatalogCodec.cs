@@ -48,65 +48,63 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
     }
 
     /// <inheritdoc/>
-    public int LevelOf(CatalogState state) => state.Level;
-
-    /// <inheritdoc/>
-    public void WriteEvent(KafkaWriter writer, int level, CatalogEvent value)
+    public void WriteEvent(KafkaWriter writer, CatalogEvent value)
     {
         switch (value)
         {
-            case CatalogEvent.OwnerConfigsChanged { owner.IsOneBroker: false }:
-            case not null when level == FormatLevel.Lowest && LevelOneCodec.ToOwner(value) is not null:
-                var (type, name, texts) = LevelOneCodec.ToOwner(value)!.Value;
-                EventFrame.Write(writer, level, (sbyte)EventType.OwnerConfigsChanged, new OwnerConfigsChangedEvent
+            case CatalogEvent.OwnerConfigsChanged { owner.IsOneBroker: false } changed:
+                var group = changed.owner as ConfigOwner.OneGroup;
+                EventFrame.Write(writer, (sbyte)EventType.OwnerConfigsChanged, new OwnerConfigsChangedEvent
                 {
-                    OwnerType = type,
-                    OwnerName = name,
-                    Configs = [.. texts.Select(static text => new OwnerConfigsChangedEvent.Config { Name = text.Name, Value = text.Value })],
+                    OwnerType = group is null ? LevelOneCodec.AllBrokers : LevelOneCodec.Group,
+                    OwnerName = group?.groupId ?? "",
+                    Configs = Maps.ToArray(
+                        changed.configs,
+                        static (name, text) => new OwnerConfigsChangedEvent.Config { Name = name, Value = text }),
                 });
                 break;
             case CatalogEvent.TopicCreated created:
                 var topic = created.topic;
-                EventFrame.Write(writer, level, (sbyte)EventType.TopicCreated, new TopicCreatedEvent
+                EventFrame.Write(writer, (sbyte)EventType.TopicCreated, new TopicCreatedEvent
                 {
                     TopicId = topic.Id.Value,
                     Name = topic.Name,
                     PartitionCount = topic.PartitionCount,
-                    FirstShard = ToStoredShard(topic, level),
+                    FirstShard = topic.FirstShard,
                     ReplicationFactor = topic.ReplicationFactor,
                     CreatedAtMs = topic.CreatedAtMs,
                     Configs = Maps.ToArray(topic.Configs, static (name, text) => new TopicCreatedEvent.Config { Name = name, Value = text }),
                 });
                 break;
             case CatalogEvent.TopicDeleted deleted:
-                EventFrame.Write(writer, level, (sbyte)EventType.TopicDeleted, new TopicDeletedEvent { TopicId = deleted.topicId.Value });
+                EventFrame.Write(writer, (sbyte)EventType.TopicDeleted, new TopicDeletedEvent { TopicId = deleted.topicId.Value });
                 break;
             case CatalogEvent.TopicRemovalConfirmed confirmed:
-                EventFrame.Write(writer, level, (sbyte)EventType.TopicRemovalConfirmed, new TopicRemovalConfirmedEvent { TopicId = confirmed.topicId.Value });
+                EventFrame.Write(writer, (sbyte)EventType.TopicRemovalConfirmed, new TopicRemovalConfirmedEvent { TopicId = confirmed.topicId.Value });
                 break;
             case CatalogEvent.PartitionsAdded added:
-                EventFrame.Write(writer, level, (sbyte)EventType.PartitionsAdded, new PartitionsAddedEvent
+                EventFrame.Write(writer, (sbyte)EventType.PartitionsAdded, new PartitionsAddedEvent
                 {
                     TopicId = added.topicId.Value,
                     PartitionCount = added.partitionCount,
                 });
                 break;
             case CatalogEvent.TopicConfigsChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.TopicConfigsChanged, new TopicConfigsChangedEvent
+                EventFrame.Write(writer, (sbyte)EventType.TopicConfigsChanged, new TopicConfigsChangedEvent
                 {
                     TopicId = changed.topicId.Value,
                     Configs = Maps.ToArray(changed.configs, static (name, text) => new TopicConfigsChangedEvent.Config { Name = name, Value = text }),
                 });
                 break;
             case CatalogEvent.OwnerConfigsChanged { owner: ConfigOwner.OneBroker broker } changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.BrokerConfigsChanged, new BrokerConfigsChangedEvent
+                EventFrame.Write(writer, (sbyte)EventType.BrokerConfigsChanged, new BrokerConfigsChangedEvent
                 {
                     NodeId = broker.nodeId,
                     Configs = Maps.ToArray(changed.configs, static (name, text) => new BrokerConfigsChangedEvent.Config { Name = name, Value = text }),
                 });
                 break;
             case CatalogEvent.ReplicasAssigned assigned:
-                EventFrame.Write(writer, level, (sbyte)EventType.ReplicasAssigned, new ReplicasAssignedEvent
+                EventFrame.Write(writer, (sbyte)EventType.ReplicasAssigned, new ReplicasAssignedEvent
                 {
                     TopicId = assigned.topicId.Value,
                     Partitions = Maps.ToArray(assigned.replicas, static (index, nodeIds) =>
@@ -114,21 +112,21 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 });
                 break;
             case CatalogEvent.ReplicationFactorChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.ReplicationFactorChanged, new ReplicationFactorChangedEvent
+                EventFrame.Write(writer, (sbyte)EventType.ReplicationFactorChanged, new ReplicationFactorChangedEvent
                 {
                     TopicId = changed.topicId.Value,
                     ReplicationFactor = changed.replicationFactor,
                 });
                 break;
             case CatalogEvent.ListenersChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.ListenersChanged, new ListenersChangedEvent
+                EventFrame.Write(writer, (sbyte)EventType.ListenersChanged, new ListenersChangedEvent
                 {
                     NodeId = changed.nodeId,
                     Listeners = Maps.ToArray(changed.listeners, static (name, at) => new ListenersChangedEvent.Listener { Name = name, Host = at.Item1, Port = at.Item2 }),
                 });
                 break;
             case CatalogEvent.ChangeRecorded { record: var record }:
-                EventFrame.Write(writer, level, (sbyte)EventType.ChangeRecorded, new ChangeRecordedEvent
+                EventFrame.Write(writer, (sbyte)EventType.ChangeRecorded, new ChangeRecordedEvent
                 {
                     TimeMs = record.ChangedAtMs,
                     Principal = record.Actor.ActingPrincipal,
@@ -140,10 +138,10 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 });
                 break;
             case CatalogEvent.ShardsAdded added:
-                EventFrame.Write(writer, level, (sbyte)EventType.ShardsAdded, new ShardsAddedEvent { Count = added.count });
+                EventFrame.Write(writer, (sbyte)EventType.ShardsAdded, new ShardsAddedEvent { Count = added.count });
                 break;
             case CatalogEvent.PartitionsSpread { spread: var spread } changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.PartitionsSpread, new PartitionsSpreadEvent
+                EventFrame.Write(writer, (sbyte)EventType.PartitionsSpread, new PartitionsSpreadEvent
                 {
                     TopicId = changed.topicId.Value,
                     FromPartition = spread.FromPartition,
@@ -152,14 +150,14 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 });
                 break;
             case CatalogEvent.DataStoreAttached attached:
-                EventFrame.Write(writer, level, (sbyte)EventType.DataStoreAttached, new DataStoreAttachedEvent
+                EventFrame.Write(writer, (sbyte)EventType.DataStoreAttached, new DataStoreAttachedEvent
                 {
                     Id = attached.dataStore.DataStoreId,
                     Description = attached.dataStore.DataStorePlace,
                 });
                 break;
             case CatalogEvent.EpochStarted { start: var start }:
-                EventFrame.Write(writer, level, (sbyte)EventType.EpochStarted, new EpochStartedEvent
+                EventFrame.Write(writer, (sbyte)EventType.EpochStarted, new EpochStartedEvent
                 {
                     Epoch = start.StartedEpoch,
                     IsPromotion = start.IsPromotion,
@@ -169,41 +167,41 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 });
                 break;
             case CatalogEvent.StoreTimelineNoted { timeline: var timeline }:
-                EventFrame.Write(writer, level, (sbyte)EventType.StoreTimelineNoted, new StoreTimelineNotedEvent
+                EventFrame.Write(writer, (sbyte)EventType.StoreTimelineNoted, new StoreTimelineNotedEvent
                 {
                     Timeline = timeline,
                 });
                 break;
             case { IsSchemaLogAdded: true }:
-                EventFrame.Write(writer, level, (sbyte)EventType.SchemaLogAdded, new SchemaLogAddedEvent());
+                EventFrame.Write(writer, (sbyte)EventType.SchemaLogAdded, new SchemaLogAddedEvent());
                 break;
             case CatalogEvent.LakeChanged changed:
-                LakeCodec.WriteEvent(writer, level, changed.@event);
+                LakeCodec.WriteEvent(writer, changed.@event);
                 break;
             case CatalogEvent.HistoryChanged changed:
-                HistoryCodec.WriteEvent(writer, level, changed.@event);
+                HistoryCodec.WriteEvent(writer, changed.@event);
                 break;
             case CatalogEvent.SecurityChanged changed:
-                SecurityCodec.WriteEvent(writer, level, changed.@event);
+                SecurityCodec.WriteEvent(writer, changed.@event);
                 break;
             case CatalogEvent.ClusterLevelRaised raised:
-                EventFrame.Write(writer, level, (sbyte)EventType.FormatLevelRaised, new FormatLevelRaisedEvent { Level = (short)raised.level });
+                EventFrame.Write(writer, (sbyte)EventType.FormatLevelRaised, new FormatLevelRaisedEvent { Level = (short)raised.level });
                 break;
             case CatalogEvent.RetentionEpochRaised raised:
-                EventFrame.Write(writer, level, (sbyte)EventType.RetentionEpochRaised, new RetentionEpochRaisedEvent
+                EventFrame.Write(writer, (sbyte)EventType.RetentionEpochRaised, new RetentionEpochRaisedEvent
                 {
                     Epoch = raised.epoch,
                 });
                 break;
             case CatalogEvent.ProducerIdsAllocated allocated:
-                EventFrame.Write(writer, level, (sbyte)EventType.ProducerIdsAllocated, new ProducerIdsAllocatedEvent
+                EventFrame.Write(writer, (sbyte)EventType.ProducerIdsAllocated, new ProducerIdsAllocatedEvent
                 {
                     FirstProducerId = allocated.firstProducerId,
                     Count = allocated.count,
                 });
                 break;
             case CatalogEvent.NodeRegistered registered:
-                EventFrame.Write(writer, level, (sbyte)EventType.NodeRegistered, new NodeRegisteredEvent
+                EventFrame.Write(writer, (sbyte)EventType.NodeRegistered, new NodeRegisteredEvent
                 {
                     NodeId = registered.node.Id,
                     Host = registered.node.Host,
@@ -212,7 +210,7 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
                 });
                 break;
             case CatalogEvent.NodeLeaseCut cut:
-                EventFrame.Write(writer, level, (sbyte)EventType.NodeLeaseCut, new NodeLeaseCutEvent
+                EventFrame.Write(writer, (sbyte)EventType.NodeLeaseCut, new NodeLeaseCutEvent
                 {
                     NodeId = cut.nodeId,
                     LeaseUntilMs = cut.leaseUntilMs,
@@ -341,8 +339,8 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
     {
         CatalogSnapshot.Topic[] topics =
         [
-            .. state.TopicsById.Values.Select(topic => ToStored(topic, state.Level, beingRemoved: false)),
-            .. state.TopicsBeingRemoved.Values.Select(topic => ToStored(topic, state.Level, beingRemoved: true)),
+            .. state.TopicsById.Values.Select(topic => ToStored(topic, beingRemoved: false)),
+            .. state.TopicsBeingRemoved.Values.Select(topic => ToStored(topic, beingRemoved: true)),
         ];
         Array.Sort(topics, static (left, right) => left.TopicId.CompareTo(right.TopicId));
         var nodes = Maps.ToArray(state.Nodes, static (id, node) => new CatalogSnapshot.Node
@@ -352,28 +350,18 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
             Port = node.Port,
             LeaseUntilMs = node.LeaseUntilMs,
         });
-        var owners = new List<CatalogSnapshot.Owner>();
         using var events = new KafkaWriter();
         foreach (var setting in Catalog.settingEvents(state))
         {
-            if (state.Level == FormatLevel.Lowest && LevelOneCodec.ToOwner(setting) is var (type, name, texts))
-            {
-                CatalogSnapshot.OwnerConfig[] configs = [.. texts.Select(static text => new CatalogSnapshot.OwnerConfig { Name = text.Name, Value = text.Value })];
-                owners.Add(new CatalogSnapshot.Owner { OwnerType = type, OwnerName = name, OwnerConfigs = configs });
-            }
-            else
-            {
-                WriteEvent(events, state.Level, setting);
-            }
+            WriteEvent(events, setting);
         }
 
-        EventFrame.WriteVersioned(writer, state.Level, new CatalogSnapshot
+        EventFrame.WriteVersioned(writer, new CatalogSnapshot
         {
             Topics = topics,
             Nodes = nodes,
             NextProducerId = state.NextProducerId,
             NextFirstShard = state.NextFirstShard,
-            Owners = [.. owners],
             FormatLevel = (short)state.Level,
             Events = events.ToArray(),
         });
@@ -425,21 +413,18 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
 
     private static FSharpMap<string, string> ToMap<T>(T[] stored, Func<T, (string Name, string Value)> pair) => Maps.Of(stored.Select(pair));
 
-    private int ToStoredShard(Topic topic, int level) =>
-        level == FormatLevel.Lowest ? LevelOneCodec.ToStoredShard(topic, settings.ShardCount) : topic.FirstShard;
-
     /// <summary>
     /// Reads a topic's first shard and replication factor. The versions of level 1 have no field for the factor.
     /// </summary>
     private (int FirstShard, int ReplicationFactor) FromStoredShard(int firstShard, int factor) =>
         factor == 0 ? LevelOneCodec.FromStoredShard(firstShard, settings.ShardCount) : (firstShard, factor);
 
-    private CatalogSnapshot.Topic ToStored(Topic topic, int level, bool beingRemoved) => new()
+    private CatalogSnapshot.Topic ToStored(Topic topic, bool beingRemoved) => new()
     {
         TopicId = topic.Id.Value,
         Name = topic.Name,
         PartitionCount = topic.PartitionCount,
-        FirstShard = ToStoredShard(topic, level),
+        FirstShard = topic.FirstShard,
         ReplicationFactor = topic.ReplicationFactor,
         CreatedAtMs = topic.CreatedAtMs,
         Configs = Maps.ToArray(topic.Configs, static (name, text) => new CatalogSnapshot.Config { Name = name, Value = text }),

@@ -113,7 +113,7 @@ internal static class CompactionCodec
     {
         var objects = new ObjectTable();
         var stored = Array.ConvertAll(pages, page => ToStored<IndexBranchContent.Page>(page, objects));
-        return WithChecksum(LedgerModule.Level, new IndexBranchContent { Objects = objects.Names(), Pages = stored });
+        return WithChecksum(new IndexBranchContent { Objects = objects.Names(), Pages = stored });
     }
 
     /// <summary>Decodes a branch: the pages that it lists.</summary>
@@ -147,7 +147,7 @@ internal static class CompactionCodec
             };
         }
 
-        return WithChecksum(FormatLevel.Lowest, new IndexPageContent { Objects = objects.Names(), Chunks = stored });
+        return WithChecksum(new IndexPageContent { Objects = objects.Names(), Chunks = stored });
     }
 
     /// <summary>Decodes an index page: the chunks that it lists.</summary>
@@ -187,11 +187,11 @@ internal static class CompactionCodec
     }
 
     /// <summary>Encodes a message, and a CRC-32C after it.</summary>
-    public static byte[] WithChecksum<T>(int level, T message)
+    public static byte[] WithChecksum<T>(T message)
         where T : IStoredMessage<T>
     {
         using var writer = new KafkaWriter();
-        EventFrame.WriteVersioned(writer, level, message);
+        EventFrame.WriteVersioned(writer, message);
         byte[] bytes = [.. writer.ToArray(), 0, 0, 0, 0];
         BinaryPrimitives.WriteUInt32BigEndian(bytes.AsSpan(^4), Crc32C.Compute(bytes.AsSpan(..^4)));
         return bytes;

@@ -9,18 +9,18 @@ namespace Tansu.Log;
 /// <summary>Encodes the events of the history and of restored topics.</summary>
 internal static class HistoryCodec
 {
-    public static void WriteEvent(KafkaWriter writer, int level, HistoryEvent value)
+    public static void WriteEvent(KafkaWriter writer, HistoryEvent value)
     {
         switch (value)
         {
             case HistoryEvent.HistorySet set:
-                EventFrame.Write(writer, level, (sbyte)EventType.HistorySet, new HistorySetEvent
+                EventFrame.Write(writer, (sbyte)EventType.HistorySet, new HistorySetEvent
                 {
                     KeptMs = set.keptMs.TryGet(out var keptMs) ? keptMs : -1,
                 });
                 break;
             case HistoryEvent.DeletionNoted { deleted: var deleted }:
-                EventFrame.Write(writer, level, (sbyte)EventType.DeletionNoted, new DeletionNotedEvent
+                EventFrame.Write(writer, (sbyte)EventType.DeletionNoted, new DeletionNotedEvent
                 {
                     TopicId = deleted.DeletedId.Value,
                     Name = deleted.DeletedName,
@@ -29,7 +29,7 @@ internal static class HistoryCodec
                 });
                 break;
             case HistoryEvent.RestoreBegun begun:
-                EventFrame.Write(writer, level, (sbyte)EventType.RestoreBegun, new RestoreBegunEvent
+                EventFrame.Write(writer, (sbyte)EventType.RestoreBegun, new RestoreBegunEvent
                 {
                     TopicId = begun.topicId.Value,
                     BegunAtMs = begun.restore.RestoreBegunAtMs,
@@ -37,14 +37,14 @@ internal static class HistoryCodec
                 });
                 break;
             case HistoryEvent.RestoreFinished finished:
-                EventFrame.Write(writer, level, (sbyte)EventType.RestoreFinished, new RestoreFinishedEvent
+                EventFrame.Write(writer, (sbyte)EventType.RestoreFinished, new RestoreFinishedEvent
                 {
                     TopicId = finished.topicId.Value,
                     SourceId = finished.sourceId.Value,
                 });
                 break;
             case HistoryEvent.RestoreAbandoned abandoned:
-                EventFrame.Write(writer, level, (sbyte)EventType.RestoreAbandoned, new RestoreAbandonedEvent
+                EventFrame.Write(writer, (sbyte)EventType.RestoreAbandoned, new RestoreAbandonedEvent
                 {
                     TopicId = abandoned.topicId.Value,
                 });

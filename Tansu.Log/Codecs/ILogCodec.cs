@@ -2,19 +2,13 @@ using Tansu.Codec;
 
 namespace Tansu.Log;
 
-/// <summary>
-/// Encodes the events and the state of one log, in the forms of its format level. Reads the forms of all levels.
-/// </summary>
+/// <summary>Encodes the events and the state of one log at the highest format level, and reads all levels.</summary>
 /// <typeparam name="TState">The state of the log's decider.</typeparam>
 /// <typeparam name="TEvent">The log's events.</typeparam>
 public interface ILogCodec<TState, TEvent>
 {
-    /// <summary>The format level of a log with this state.</summary>
-    int LevelOf(TState state);
-
-    /// <summary>Writes one event at a format level, beginning with its type.</summary>
-    /// <exception cref="InvalidOperationException">The event needs a higher level.</exception>
-    void WriteEvent(KafkaWriter writer, int level, TEvent value);
+    /// <summary>Writes one event, beginning with its type.</summary>
+    void WriteEvent(KafkaWriter writer, TEvent value);
 
     /// <summary>Reads one event.</summary>
     /// <exception cref="KafkaFormatException">
@@ -22,7 +16,7 @@ public interface ILogCodec<TState, TEvent>
     /// </exception>
     TEvent ReadEvent(ref KafkaReader reader);
 
-    /// <summary>Writes the whole state at its format level. Equal states give equal bytes.</summary>
+    /// <summary>Writes the whole state. Equal states give equal bytes.</summary>
     void WriteState(KafkaWriter writer, TState state);
 
     /// <summary>Reads what <see cref="WriteState"/> wrote.</summary>

@@ -7,19 +7,19 @@ namespace Tansu.Log;
 /// <summary>Encodes the catalog's events about lakes and tables.</summary>
 internal static class LakeCodec
 {
-    public static void WriteEvent(KafkaWriter writer, int level, LakeEvent value)
+    public static void WriteEvent(KafkaWriter writer, LakeEvent value)
     {
         switch (value)
         {
             case LakeEvent.NodeLakeChanged changed:
-                EventFrame.Write(writer, level, (sbyte)CatalogCodec.EventType.NodeLakeChanged, new NodeLakeChangedEvent
+                EventFrame.Write(writer, (sbyte)CatalogCodec.EventType.NodeLakeChanged, new NodeLakeChangedEvent
                 {
                     NodeId = changed.nodeId,
                     Url = changed.lakeUrl.IsSome ? changed.lakeUrl.Value : null,
                 });
                 break;
             case LakeEvent.TableReported { report: var report } reported:
-                EventFrame.Write(writer, level, (sbyte)CatalogCodec.EventType.TableReported, new TableReportedEvent
+                EventFrame.Write(writer, (sbyte)CatalogCodec.EventType.TableReported, new TableReportedEvent
                 {
                     TopicId = reported.topicId.Value,
                     Lake = report.TableLake,
@@ -35,7 +35,7 @@ internal static class LakeCodec
                 });
                 break;
             case LakeEvent.BacklogNoted { backlog: var backlog } noted:
-                EventFrame.Write(writer, level, (sbyte)CatalogCodec.EventType.BacklogNoted, new BacklogNotedEvent
+                EventFrame.Write(writer, (sbyte)CatalogCodec.EventType.BacklogNoted, new BacklogNotedEvent
                 {
                     TopicId = noted.topicId.Value,
                     Partition = backlog.BacklogPartition,
@@ -44,7 +44,7 @@ internal static class LakeCodec
                 });
                 break;
             case LakeEvent.OriginsNoted noted:
-                EventFrame.Write(writer, level, (sbyte)CatalogCodec.EventType.OriginsNoted, new OriginsNotedEvent
+                EventFrame.Write(writer, (sbyte)CatalogCodec.EventType.OriginsNoted, new OriginsNotedEvent
                 {
                     TopicId = noted.topicId.Value,
                     Origins = Array.ConvertAll(noted.origins, static one => new OriginsNotedEvent.Origin

@@ -34,7 +34,7 @@ internal static class LedgerCodec
     public static (LedgerPart Part, byte[] Bytes) Encode(string objectName, long fromMs, LedgerRow[] rows)
     {
         using var writer = new KafkaWriter();
-        EventFrame.WriteVersioned(writer, LedgerModule.Level, new LedgerPartContent
+        EventFrame.WriteVersioned(writer, new LedgerPartContent
         {
             TimesMs = Array.ConvertAll(rows, static row => row.Key.TimeMs),
             Writers = Array.ConvertAll(rows, static row => row.Key.Writer),

@@ -9,9 +9,7 @@ namespace Tansu.Log;
 using Texts = IEnumerable<(string Name, string Value)>;
 
 /// <summary>
-/// The forms in which format level 1 stores the facts that have events of their own from level 2 on. Brokers of level 1
-/// end at an unknown event or type of owner, and leave unknown tagged fields out of their snapshots. So the facts are
-/// in fields that they keep: never change these forms, and add none.
+/// Reads the forms in which format level 1 stores the facts that have events of their own from level 2 on.
 /// </summary>
 /// <remarks>
 /// ACLs, users, quotas, listeners and the configurations of a single broker are text among the configurations of
@@ -20,7 +18,7 @@ using Texts = IEnumerable<(string Name, string Value)>;
 internal static class LevelOneCodec
 {
     /// <summary>Types of owners of configurations, numbered as in Kafka's config APIs.</summary>
-    private const sbyte AllBrokers = 4, Group = 32;
+    public const sbyte AllBrokers = 4, Group = 32;
 
     private const string BrokerPrefix = "\0broker ";
     private const string AclPrefix = "\0acl ";
@@ -45,44 +43,15 @@ internal static class LevelOneCodec
         [(ClientQuota.User, "users"), (ClientQuota.ClientId, "clients"), (ClientQuota.Ip, "ips")];
 
     /// <summary>
-    /// Adds a topic's replication factor to its first shard, as multiples of the number of shards. All versions use
-    /// that field modulo this number, and write it again as it was.
+    /// Splits a topic's stored first shard, which has the replication factor as multiples of the number of shards.
     /// </summary>
-    public static int ToStoredShard(Topic topic, int shardCount) => topic.FirstShard + (shardCount * (topic.ReplicationFactor - 1));
-
-    /// <summary>Reads what <see cref="ToStoredShard"/> wrote.</summary>
     public static (int FirstShard, int ReplicationFactor) FromStoredShard(int stored, int shardCount) =>
         (stored % shardCount, 1 + (stored / shardCount));
 
     /// <summary>Whether an owner's texts are keys of a user, or the decoy secret.</summary>
     public static bool IsSecret(string ownerName) => ownerName.StartsWith(UserPrefix, StringComparison.Ordinal);
 
-    /// <summary>Turns an event into the configurations of an owner; null if level 1 stores it in another way.</summary>
-    public static (sbyte Type, string Name, Texts Texts)? ToOwner(CatalogEvent value) => value switch
-    {
-        CatalogEvent.OwnerConfigsChanged { owner: ConfigOwner.OneGroup group } changed => (Group, group.groupId, Pairs(changed.configs)),
-        CatalogEvent.OwnerConfigsChanged { owner: ConfigOwner.OneBroker broker } changed =>
-            (Group, BrokerPrefix + broker.nodeId.ToString(Plain), Pairs(changed.configs)),
-        CatalogEvent.OwnerConfigsChanged changed => (AllBrokers, "", Pairs(changed.configs)),
-        CatalogEvent.ListenersChanged changed => (
-            Group,
-            ListenersPrefix + changed.nodeId.ToString(Plain),
-            changed.listeners.Select(static one => (one.Key, string.Create(Plain, $"{one.Value.Item1}:{one.Value.Item2}")))),
-        CatalogEvent.SecurityChanged { @event: SecurityEvent.AclsChanged { pattern: var pattern } changed } => (
-            Group,
-            string.Create(Plain, $"{AclPrefix}{(int)pattern.Type} {(int)pattern.Pattern} {pattern.Name}"),
-            changed.entries.Select(static entry => (LineOf(entry), ""))),
-        CatalogEvent.SecurityChanged { @event: SecurityEvent.UserChanged changed } => (Group, UserPrefix + changed.name, TextsOf(changed.user)),
-        CatalogEvent.SecurityChanged { @event: SecurityEvent.DecoySecretCreated created } =>
-            (Group, UserPrefix, [(Secret, Convert.ToBase64String(created.secret))]),
-        CatalogEvent.SecurityChanged { @event: SecurityEvent.QuotasChanged changed } => (
-            Group,
-            QuotaPrefix + NameOf(changed.entity),
-            ClientQuota.named(changed.quotas).Select(static quota => (quota.Key, quota.Value.ToString("R", Plain)))),
-        _ => null,
-    };
-
-    /// <summary>Reads what <see cref="ToOwner"/> made.</summary>
+    /// <summary>Turns the configurations of an owner into their event.</summary>
     /// <exception cref="KafkaFormatException">The owner is of an unknown type, or the texts are damaged.</exception>
     public static CatalogEvent FromOwner(sbyte type, string name, Texts texts)
     {
@@ -122,8 +91,6 @@ internal static class LevelOneCodec
 
     private static string? Find(Texts texts, string name) => texts.FirstOrDefault(text => text.Name == name).Value;
 
-    private static Texts Pairs(FSharpMap<string, string> map) => map.Select(static one => (one.Key, one.Value));
-
     private static (string, int) AddressOf(string text) =>
         text.LastIndexOf(':') is >= 0 and var colon ? (text[..colon], int.Parse(text[(colon + 1)..], Plain)) : throw new FormatException();
 
@@ -132,12 +99,7 @@ internal static class LevelOneCodec
         ? new ResourcePattern((ResourceType)sbyte.Parse(type, Plain), name, (PatternType)sbyte.Parse(pattern, Plain))
         : throw new FormatException();
 
-    /// <summary>
-    /// Writes an ACL such as <c>3 4 * User:alice</c>. A blank ends the host, so blanks in it are escaped.
-    /// </summary>
-    private static string LineOf(AclEntry entry) => string.Create(
-        Plain, $"{(int)entry.Permission} {(int)entry.Operation} {entry.Host.Replace("%", "%25").Replace(" ", "%20")} {entry.Principal}");
-
+    /// <summary>Reads an ACL such as <c>3 4 * User:alice</c>. Blanks in the host are escaped.</summary>
     private static AclEntry EntryOf(string line) => line.Split(' ', 4) is [var permission, var operation, var host, var principal]
         ? new AclEntry(
             principal,
@@ -148,21 +110,7 @@ internal static class LevelOneCodec
 
     private static string NameOf(ScramVariant variant) => variant == ScramVariant.Sha256 ? "SCRAM-SHA-256" : "SCRAM-SHA-512";
 
-    /// <summary>Writes a user's keys in the form that Kafka once used in ZooKeeper.</summary>
-    private static Texts TextsOf(ScramUser user)
-    {
-        foreach (var (variant, keys) in user.Credentials)
-        {
-            var (salt, stored, server) = (Convert.ToBase64String(keys.Salt), Convert.ToBase64String(keys.StoredKey), Convert.ToBase64String(keys.ServerKey));
-            yield return (NameOf(variant), string.Create(Plain, $"salt={salt},stored_key={stored},server_key={server},iterations={keys.Iterations}"));
-        }
-
-        if (user.NewestVariant.IsSome)
-        {
-            yield return (Newest, NameOf(user.NewestVariant.Value));
-        }
-    }
-
+    /// <summary>Reads a user's keys in the form that Kafka once used in ZooKeeper.</summary>
     private static ScramUser UserOf(Texts texts)
     {
         var (credentials, newest) = (ScramUserModule.nobody.Credentials, FSharpValueOption<ScramVariant>.ValueNone);
@@ -182,11 +130,7 @@ internal static class LevelOneCodec
                 Convert.FromBase64String(salt), Convert.FromBase64String(stored), Convert.FromBase64String(server), int.Parse(iterations, Plain))
             : throw new FormatException();
 
-    /// <summary>Writes an entity such as <c>users/bob/clients/&lt;default&gt;</c>.</summary>
-    private static string NameOf(QuotaEntity entity) => string.Join('/', ClientQuota.partsOf(entity).Select(static part =>
-        Array.Find(EntityFolders, one => one.Type == part.Key).Folder + "/"
-        + (part.Value is QuotaName.OneName named ? Uri.EscapeDataString(named.name) : DefaultName)));
-
+    /// <summary>Reads an entity such as <c>users/bob/clients/&lt;default&gt;</c>.</summary>
     private static QuotaEntity EntityOf(string text) => SecurityCodec.EntityOf(text.Split('/').Chunk(2).Select(static part =>
         part is [var folder, var name]
             ? (Array.Find(EntityFolders, one => one.Folder == folder).Type ?? folder, name == DefaultName ? null : Uri.UnescapeDataString(name))

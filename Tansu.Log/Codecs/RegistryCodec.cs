@@ -8,10 +8,7 @@ using OwnMode = Microsoft.FSharp.Core.FSharpValueOption<Tansu.Domain.Schemas.Reg
 namespace Tansu.Log;
 
 /// <summary>Encodes the events and the state of the log of schemas as the messages of <c>spec/storage</c>.</summary>
-/// <param name="clusterLevel">
-/// Returns the cluster's format level, since the registry's state has none. A reader can leave it out.
-/// </param>
-internal sealed class RegistryCodec(Func<int>? clusterLevel = null) : ILogCodec<RegistryState, RegistryEvent>
+internal sealed class RegistryCodec : ILogCodec<RegistryState, RegistryEvent>
 {
     /// <summary>First byte of a stored event. Never use a number again for another event.</summary>
     private enum EventType : sbyte
@@ -35,15 +32,12 @@ internal sealed class RegistryCodec(Func<int>? clusterLevel = null) : ILogCodec<
         var other => throw new KafkaFormatException($"its event of type {(sbyte)other} is not known"),
     };
 
-    public int LevelOf(RegistryState state) =>
-        clusterLevel?.Invoke() >= Rollback.Level ? Rollback.Level : Registry.Level;
-
-    public void WriteEvent(KafkaWriter writer, int level, RegistryEvent value)
+    public void WriteEvent(KafkaWriter writer, RegistryEvent value)
     {
         switch (value)
         {
             case RegistryEvent.SchemaStored { content: var content } stored:
-                EventFrame.Write(writer, level, (sbyte)EventType.SchemaStored, new SchemaStoredEvent
+                EventFrame.Write(writer, (sbyte)EventType.SchemaStored, new SchemaStoredEvent
                 {
                     SchemaGuid = stored.schemaGuid,
                     WholeHash = stored.hashes.Whole,
@@ -57,7 +51,7 @@ internal sealed class RegistryCodec(Func<int>? clusterLevel = null) : ILogCodec<
                 });
                 break;
             case RegistryEvent.VersionAdded added:
-                EventFrame.Write(writer, level, (sbyte)EventType.VersionAdded, new SchemaVersionAddedEvent
+                EventFrame.Write(writer, (sbyte)EventType.VersionAdded, new SchemaVersionAddedEvent
                 {
                     Subject = added.subject,
                     Number = added.version,
@@ -66,7 +60,7 @@ internal sealed class RegistryCodec(Func<int>? clusterLevel = null) : ILogCodec<
                 });
                 break;
             case RegistryEvent.VersionsDeleted deleted:
-                EventFrame.Write(writer, level, (sbyte)EventType.VersionsDeleted, new SchemaVersionsDeletedEvent
+                EventFrame.Write(writer, (sbyte)EventType.VersionsDeleted, new SchemaVersionsDeletedEvent
                 {
                     Subject = deleted.subject,
                     Numbers = deleted.versions,
@@ -74,7 +68,7 @@ internal sealed class RegistryCodec(Func<int>? clusterLevel = null) : ILogCodec<
                 });
                 break;
             case RegistryEvent.ConfigChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.ConfigChanged, new SchemaConfigChangedEvent
+                EventFrame.Write(writer, (sbyte)EventType.ConfigChanged, new SchemaConfigChangedEvent
                 {
                     Scope = changed.scope,
                     Configs = Maps.ToArray(changed.config, static (name, text) =>
@@ -82,7 +76,7 @@ internal sealed class RegistryCodec(Func<int>? clusterLevel = null) : ILogCodec<
                 });
                 break;
             case RegistryEvent.ModeChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.ModeChanged, new SchemaModeChangedEvent
+                EventFrame.Write(writer, (sbyte)EventType.ModeChanged, new SchemaModeChangedEvent
                 {
                     Scope = changed.scope,
                     Mode = changed.mode.IsSome ? (sbyte)changed.mode.Value : default,
@@ -118,15 +112,15 @@ internal sealed class RegistryCodec(Func<int>? clusterLevel = null) : ILogCodec<
         using var events = new KafkaWriter();
         foreach (var (scope, config) in state.Configs)
         {
-            WriteEvent(events, Registry.Level, RegistryEvent.NewConfigChanged(scope, config));
+            WriteEvent(events, RegistryEvent.NewConfigChanged(scope, config));
         }
 
         foreach (var (scope, mode) in state.Modes)
         {
-            WriteEvent(events, Registry.Level, RegistryEvent.NewModeChanged(scope, OwnMode.NewValueSome(mode)));
+            WriteEvent(events, RegistryEvent.NewModeChanged(scope, OwnMode.NewValueSome(mode)));
         }
 
-        EventFrame.WriteVersioned(writer, Registry.Level, new RegistrySnapshot
+        EventFrame.WriteVersioned(writer, new RegistrySnapshot
         {
             Schemas = [.. state.Schemas.OrderBy(static pair => pair.Key).Select(static pair => ToStored(pair.Key, pair.Value))],
             Subjects = Maps.ToArray(state.Subjects, ToStored),

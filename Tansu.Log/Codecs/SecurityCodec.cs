@@ -22,24 +22,24 @@ internal static class SecurityCodec
         ClosedChanged = 36,
     }
 
-    public static void WriteEvent(KafkaWriter writer, int level, SecurityEvent value)
+    public static void WriteEvent(KafkaWriter writer, SecurityEvent value)
     {
         switch (value)
         {
             case SecurityEvent.AclsChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.AclsChanged, ToStored(changed.pattern, changed.entries));
+                EventFrame.Write(writer, (sbyte)EventType.AclsChanged, ToStored(changed.pattern, changed.entries));
                 break;
             case SecurityEvent.UserChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.UserChanged, ToStored(changed.name, changed.user));
+                EventFrame.Write(writer, (sbyte)EventType.UserChanged, ToStored(changed.name, changed.user));
                 break;
             case SecurityEvent.DecoySecretCreated created:
-                EventFrame.Write(writer, level, (sbyte)EventType.DecoySecretCreated, new DecoySecretCreatedEvent { Secret = created.secret });
+                EventFrame.Write(writer, (sbyte)EventType.DecoySecretCreated, new DecoySecretCreatedEvent { Secret = created.secret });
                 break;
             case SecurityEvent.QuotasChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.QuotasChanged, ToStored(changed.entity, changed.quotas));
+                EventFrame.Write(writer, (sbyte)EventType.QuotasChanged, ToStored(changed.entity, changed.quotas));
                 break;
             case SecurityEvent.ClosedChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.ClosedChanged, new ClosedChangedEvent { IsClosed = changed.isClosed });
+                EventFrame.Write(writer, (sbyte)EventType.ClosedChanged, new ClosedChangedEvent { IsClosed = changed.isClosed });
                 break;
             default:
                 throw new InvalidOperationException($"no stored form for event {value.Tag}");

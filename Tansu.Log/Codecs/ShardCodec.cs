@@ -35,15 +35,15 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
     }
 
     /// <inheritdoc/>
-    public void WriteEvent(KafkaWriter writer, int level, ShardEvent value)
+    public void WriteEvent(KafkaWriter writer, ShardEvent value)
     {
         switch (value)
         {
             case ShardEvent.BatchAppended appended:
-                EventFrame.Write(writer, level, (sbyte)EventType.BatchAppended, ToStored(appended.batch));
+                EventFrame.Write(writer, (sbyte)EventType.BatchAppended, ToStored(appended.batch));
                 break;
             case ShardEvent.LogStartOffsetAdvanced advanced:
-                EventFrame.Write(writer, level, (sbyte)EventType.LogStartOffsetAdvanced, new LogStartOffsetAdvancedEvent
+                EventFrame.Write(writer, (sbyte)EventType.LogStartOffsetAdvanced, new LogStartOffsetAdvancedEvent
                 {
                     TopicId = advanced.partition.TopicId.Value,
                     Partition = advanced.partition.Partition,
@@ -51,10 +51,10 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
                 });
                 break;
             case ShardEvent.TopicRemoved removed:
-                EventFrame.Write(writer, level, (sbyte)EventType.TopicRemoved, new TopicRemovedEvent { TopicId = removed.topicId.Value });
+                EventFrame.Write(writer, (sbyte)EventType.TopicRemoved, new TopicRemovedEvent { TopicId = removed.topicId.Value });
                 break;
             case ShardEvent.ProducersExpired expired:
-                EventFrame.Write(writer, level, (sbyte)EventType.ProducersExpired, new ProducersExpiredEvent
+                EventFrame.Write(writer, (sbyte)EventType.ProducersExpired, new ProducersExpiredEvent
                 {
                     TopicId = expired.partition.TopicId.Value,
                     Partition = expired.partition.Partition,
@@ -62,56 +62,56 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
                 });
                 break;
             case ShardEvent.RemovedTopicForgotten forgotten:
-                EventFrame.Write(writer, level, (sbyte)EventType.RemovedTopicForgotten, new RemovedTopicForgottenEvent { TopicId = forgotten.topicId.Value });
+                EventFrame.Write(writer, (sbyte)EventType.RemovedTopicForgotten, new RemovedTopicForgottenEvent { TopicId = forgotten.topicId.Value });
                 break;
             case ShardEvent.ObjectsCollected collected:
-                EventFrame.Write(writer, level, (sbyte)EventType.ObjectsCollected, new ObjectsCollectedEvent { BeforeMs = collected.beforeMs });
+                EventFrame.Write(writer, (sbyte)EventType.ObjectsCollected, new ObjectsCollectedEvent { BeforeMs = collected.beforeMs });
                 break;
             case ShardEvent.ChunksReplaced compacted:
-                EventFrame.Write(writer, level, (sbyte)EventType.ChunksReplaced, CompactionCodec.ToStored(compacted.replaced));
+                EventFrame.Write(writer, (sbyte)EventType.ChunksReplaced, CompactionCodec.ToStored(compacted.replaced));
                 break;
             case ShardEvent.PageFreed page:
-                EventFrame.Write(writer, level, (sbyte)EventType.PageFreed, CompactionCodec.ToStored(page.freed));
+                EventFrame.Write(writer, (sbyte)EventType.PageFreed, CompactionCodec.ToStored(page.freed));
                 break;
             case ShardEvent.GarbageForgotten garbage:
-                EventFrame.Write(writer, level, (sbyte)EventType.GarbageForgotten, new GarbageForgottenEvent { Objects = garbage.objectNames });
+                EventFrame.Write(writer, (sbyte)EventType.GarbageForgotten, new GarbageForgottenEvent { Objects = garbage.objectNames });
                 break;
             case ShardEvent.LedgerChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.LedgerChanged, LedgerCodec.ToStored(changed.change));
+                EventFrame.Write(writer, (sbyte)EventType.LedgerChanged, LedgerCodec.ToStored(changed.change));
                 break;
             case ShardEvent.ArchiveChanged changed:
-                EventFrame.Write(writer, level, (sbyte)EventType.ArchiveChanged, ArchiveCodec.ToStored(changed.change));
+                EventFrame.Write(writer, (sbyte)EventType.ArchiveChanged, ArchiveCodec.ToStored(changed.change));
                 break;
             case ShardEvent.Recalled recalled:
-                EventFrame.Write(writer, level, (sbyte)EventType.Recalled, ArchiveCodec.ToStored(recalled.row));
+                EventFrame.Write(writer, (sbyte)EventType.Recalled, ArchiveCodec.ToStored(recalled.row));
                 break;
             case ShardEvent.AbortedArchived archived:
-                EventFrame.Write(writer, level, (sbyte)EventType.AbortedArchived, ArchiveCodec.ToStored(archived.move));
+                EventFrame.Write(writer, (sbyte)EventType.AbortedArchived, ArchiveCodec.ToStored(archived.move));
                 break;
             case ShardEvent.PartitionRestored restored:
                 EventFrame.Write(
-                    writer, level, (sbyte)EventType.PartitionRestored, HistoryCodec.ToStored(restored.bounds));
+                    writer, (sbyte)EventType.PartitionRestored, HistoryCodec.ToStored(restored.bounds));
                 break;
             case ShardEvent.CompactionClaimed claimed:
-                EventFrame.Write(writer, level, (sbyte)EventType.CompactionClaimed, new CompactionClaimedEvent { Broker = claimed.broker });
+                EventFrame.Write(writer, (sbyte)EventType.CompactionClaimed, new CompactionClaimedEvent { Broker = claimed.broker });
                 break;
             case ShardEvent.ShardLevelRaised raised:
-                EventFrame.Write(writer, level, (sbyte)EventType.FormatLevelRaised, new FormatLevelRaisedEvent { Level = (short)raised.level });
+                EventFrame.Write(writer, (sbyte)EventType.FormatLevelRaised, new FormatLevelRaisedEvent { Level = (short)raised.level });
                 break;
             case ShardEvent.ShardEpochRaised raised:
-                EventFrame.Write(writer, level, (sbyte)EventType.RetentionEpochRaised, new RetentionEpochRaisedEvent
+                EventFrame.Write(writer, (sbyte)EventType.RetentionEpochRaised, new RetentionEpochRaisedEvent
                 {
                     Epoch = raised.epoch,
                 });
                 break;
             case ShardEvent.GroupChanged changed:
-                GroupCodec.WriteEvent(writer, level, changed.groupId, changed.@event);
+                GroupCodec.WriteEvent(writer, changed.groupId, changed.@event);
                 break;
             case ShardEvent.MarkerAppended marked:
-                TransactionCodec.WriteMarker(writer, level, marked.marker);
+                TransactionCodec.WriteMarker(writer, marked.marker);
                 break;
             case ShardEvent.TransactionChanged changed:
-                TransactionCodec.WriteEvent(writer, level, changed.transactionalId, changed.@event);
+                TransactionCodec.WriteEvent(writer, changed.transactionalId, changed.@event);
                 break;
             default:
                 throw new InvalidOperationException($"no stored form for event {value.Tag}");
@@ -172,10 +172,7 @@ public sealed class ShardCodec : ILogCodec<ShardState, ShardEvent>
     }
 
     /// <inheritdoc/>
-    public int LevelOf(ShardState state) => state.Level;
-
-    /// <inheritdoc/>
-    public void WriteState(KafkaWriter writer, ShardState state) => EventFrame.WriteVersioned(writer, state.Level, ShardStateCodec.ToStored(state));
+    public void WriteState(KafkaWriter writer, ShardState state) => EventFrame.WriteVersioned(writer, ShardStateCodec.ToStored(state));
 
     /// <inheritdoc/>
     public ShardState ReadState(ref KafkaReader reader) => ShardStateCodec.Read(ref reader);

@@ -27,12 +27,12 @@ internal static class TransactionCodec
         GroupProducersForgotten = 40,
     }
 
-    public static void WriteEvent(KafkaWriter writer, int level, string transactionalId, TransactionEvent value)
+    public static void WriteEvent(KafkaWriter writer, string transactionalId, TransactionEvent value)
     {
         switch (value)
         {
             case TransactionEvent.ProducerInitialized initialized:
-                Write(writer, level, EventType.ProducerInitialized, new TransactionProducerInitializedEvent
+                Write(writer, EventType.ProducerInitialized, new TransactionProducerInitializedEvent
                 {
                     TransactionalId = transactionalId,
                     ProducerId = initialized.producer.ProducerId,
@@ -43,10 +43,10 @@ internal static class TransactionCodec
                 });
                 break;
             case TransactionEvent.TransactionGrew grew:
-                Write(writer, level, EventType.TransactionGrew, ToStored(transactionalId, grew.added));
+                Write(writer, EventType.TransactionGrew, ToStored(transactionalId, grew.added));
                 break;
             case TransactionEvent.TransactionPrepared prepared:
-                Write(writer, level, EventType.TransactionPrepared, new TransactionPreparedEvent
+                Write(writer, EventType.TransactionPrepared, new TransactionPreparedEvent
                 {
                     TransactionalId = transactionalId,
                     IsCommit = prepared.prepared.IsCommit,
@@ -57,18 +57,18 @@ internal static class TransactionCodec
                 });
                 break;
             case { IsTransactionCompleted: true }:
-                Write(writer, level, EventType.TransactionCompleted, new TransactionCompletedEvent { TransactionalId = transactionalId });
+                Write(writer, EventType.TransactionCompleted, new TransactionCompletedEvent { TransactionalId = transactionalId });
                 break;
             case { IsTransactionalIdExpired: true }:
-                Write(writer, level, EventType.TransactionalIdExpired, new TransactionalIdExpiredEvent { TransactionalId = transactionalId });
+                Write(writer, EventType.TransactionalIdExpired, new TransactionalIdExpiredEvent { TransactionalId = transactionalId });
                 break;
             default:
                 throw new InvalidOperationException($"no stored form for transaction event {value.Tag}");
         }
     }
 
-    public static void WriteMarker(KafkaWriter writer, int level, TransactionMarker marker) =>
-        Write(writer, level, EventType.MarkerAppended, new TransactionMarkerAppendedEvent
+    public static void WriteMarker(KafkaWriter writer, TransactionMarker marker) =>
+        Write(writer, EventType.MarkerAppended, new TransactionMarkerAppendedEvent
         {
             TopicId = marker.Partition.TopicId.Value,
             Partition = marker.Partition.Partition,
@@ -84,15 +84,15 @@ internal static class TransactionCodec
         });
 
     /// <summary>Writes a group's event about a transaction.</summary>
-    public static void WriteGroupEvent(KafkaWriter writer, int level, string groupId, GroupEvent value)
+    public static void WriteGroupEvent(KafkaWriter writer, string groupId, GroupEvent value)
     {
         switch (value)
         {
             case GroupEvent.PendingOffsetsCommitted committed:
-                Write(writer, level, EventType.PendingOffsetsCommitted, ToStored(groupId, committed));
+                Write(writer, EventType.PendingOffsetsCommitted, ToStored(groupId, committed));
                 break;
             case GroupEvent.PendingOffsetsEnded ended:
-                Write(writer, level, EventType.PendingOffsetsEnded, new GroupPendingOffsetsEndedEvent
+                Write(writer, EventType.PendingOffsetsEnded, new GroupPendingOffsetsEndedEvent
                 {
                     GroupId = groupId,
                     ProducerId = ended.producerId,
@@ -102,7 +102,7 @@ internal static class TransactionCodec
                 });
                 break;
             case GroupEvent.GroupProducersForgotten forgotten:
-                Write(writer, level, EventType.GroupProducersForgotten, new GroupProducersForgottenEvent
+                Write(writer, EventType.GroupProducersForgotten, new GroupProducersForgottenEvent
                 {
                     GroupId = groupId,
                     ProducerIds = forgotten.producerIds,
@@ -157,8 +157,8 @@ internal static class TransactionCodec
         }
     }
 
-    private static void Write<T>(KafkaWriter writer, int level, EventType type, T message)
-        where T : IStoredMessage<T> => EventFrame.Write(writer, level, (sbyte)type, message);
+    private static void Write<T>(KafkaWriter writer, EventType type, T message)
+        where T : IStoredMessage<T> => EventFrame.Write(writer, (sbyte)type, message);
 
     private static ShardEvent Changed(string transactionalId, TransactionEvent value) => ShardEvent.NewTransactionChanged(transactionalId, value);
 

@@ -1,4 +1,5 @@
 using Tansu.Adapters.Links;
+using Tansu.Domain;
 using Tansu.Domain.Writers;
 
 namespace Tansu.Log;
@@ -94,8 +95,11 @@ internal sealed class CommandRouter<TState, TCommand, TEvent, TReply>(
     /// </summary>
     public bool TryHandOver(List<PendingCommand<TCommand, TReply>> round)
     {
+        // The last release would decide by the rules of a lower format level, at which an added shard may begin.
         var writer = Writer;
-        if (writer is not null && !Forwarder.CanSend(writer, round))
+        var needsRise = writer is { Card.IsOlder: true }
+            && fold.Current.State is ShardState { Level: < FormatLevel.Highest };
+        if (writer is not null && (needsRise || !Forwarder.CanSend(writer, round)))
         {
             Bypass();
             writer = null;

@@ -37,10 +37,10 @@ internal sealed class CommandCodec<TCommand, TReply>(
 
     /// <summary>
     /// Encodes a command for a writer of the last release; null if that writer must not decide it. It would judge
-    /// settings, schemas and format levels by its own rules, so it gets only the other commands of shards.
+    /// settings and schemas by its own rules, so it gets only the commands of shards.
     /// </summary>
     public byte[]? EncodeForOlderWriter(TCommand command) =>
-        command is ShardCommand { IsRaiseShardLevel: false } ? TryEncode(released.WriteCommand, command) : null;
+        command is ShardCommand ? TryEncode(released.WriteCommand, command) : null;
 
     /// <summary>Writes a command's number and its reply. False, with nothing written, if a broker lacks it.</summary>
     public bool TryWriteReply(KafkaWriter message, Peer peer, long number, TReply reply)

@@ -37,9 +37,6 @@ public readonly struct Payload
     /// <summary>Whether the batches belong in the data store, if there is one.</summary>
     public bool BypassesLogStore { get; init; }
 
-    /// <summary>Whether the batches have final append times, so that no batch of their partitions may pass.</summary>
-    public bool IsStamped { get; init; }
-
     /// <summary>The slices, in order.</summary>
     public ReadOnlySpan<ReadOnlyMemory<byte>> Slices => _slices;
 

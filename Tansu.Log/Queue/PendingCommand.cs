@@ -40,7 +40,7 @@ internal class PendingCommand<TCommand, TReply>(TCommand command, Payload payloa
     /// The newest chain whose batches may pass this command's in the same partition. A later one may belong to the same
     /// producer, which has reconnected.
     /// </summary>
-    public long NewestChainId { get; } = payload.IsStamped ? 0 : CommandChain.NewestId;
+    public long NewestChainId { get; } = CommandChain.NewestId;
 
     /// <summary>The command's subjects for <see cref="Overtaking"/>; null until they are needed.</summary>
     public Subject[]? Subjects { get; set; }

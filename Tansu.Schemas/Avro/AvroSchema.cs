@@ -25,7 +25,6 @@ internal sealed class AvroSchema : Schema
 
             // Two references may lead to different versions of a third. The first counts, as in Confluent's registry.
             parser.IsLenient = !names.Add(reference.Name) || isLenient;
-            NeedsLevel3 |= parser.IsLenient;
             try
             {
                 parser.Parse(reference.Text);

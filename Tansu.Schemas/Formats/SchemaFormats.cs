@@ -49,7 +49,7 @@ public static class SchemaFormats
             }
 
             var schema = ParseLeniently(format, text, references) ?? new UnreadableSchema(format, text);
-            (schema.Flaw, schema.NeedsLevel3) = (flaw.Message, true);
+            schema.Flaw = flaw.Message;
             return schema;
         }
     }

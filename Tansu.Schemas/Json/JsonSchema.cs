@@ -32,7 +32,7 @@ internal sealed class JsonSchema : Schema
             throw new SchemaException("the schema has a string with an unpaired surrogate");
         }
 
-        (_alternatives, NeedsLevel3) = (reader.Alternatives, reader.NeedsLevel3);
+        _alternatives = reader.Alternatives;
         SkippedPattern = reader.SkippedPattern;
         HeapBytes = 1024 + reader.HeapBytes + (4L * Text.Length) + (2L * (_title?.Length ?? 0));
     }

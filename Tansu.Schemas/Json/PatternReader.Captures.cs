@@ -28,7 +28,6 @@ internal sealed partial class PatternReader
             return whole;
         }
 
-        NeedsLevel3 = true;
         _slotsOf = _groups.Select(static (group, index) => group with { Name = $"{index + 1}" })
             .Concat(_groups.Where(static group => group.Name is not null))
             .ToLookup(static group => group.Name!, static group => group.Slot);

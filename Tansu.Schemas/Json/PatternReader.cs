@@ -36,9 +36,6 @@ internal sealed partial class PatternReader
     /// <summary>An upper estimate of the memory of all patterns, in bytes.</summary>
     public long HeapBytes => (32L * _offset) + (200L * (_parts + _known.Count));
 
-    /// <inheritdoc cref="Schema.NeedsLevel3"/>
-    public bool NeedsLevel3 { get; private set; }
-
     /// <inheritdoc cref="Schema.SkippedPattern"/>
     public string? Skipped { get; private set; }
 
@@ -58,7 +55,6 @@ internal sealed partial class PatternReader
         }
         catch (NotSupportedException)
         {
-            NeedsLevel3 = true;
             if (_work <= MaxStates || _opensCounts)
             {
                 Skipped ??= JsonText.Short(text);
@@ -71,14 +67,6 @@ internal sealed partial class PatternReader
     }
 
     private SchemaException Wrong(string what) => new($"the pattern {JsonText.Short(_text)} {what}");
-
-    /// <summary>Passes a spelling of Java or Python that ECMA-262 lacks.</summary>
-    private bool TakeForeign(string expected)
-    {
-        var isThere = Take(expected);
-        NeedsLevel3 |= isThere;
-        return isThere;
-    }
 
     private Pattern Build(Part part, bool isBackward)
     {
@@ -218,8 +206,8 @@ internal sealed partial class PatternReader
     private Part Atom(int depth, out bool mayBeEmpty)
     {
         mayBeEmpty = true;
-        StateKind? place = Take("^") || TakeForeign(@"\A") ? StateKind.Start
-            : Take("$") || TakeForeign(@"\z") || TakeForeign(@"\Z") ? StateKind.End
+        StateKind? place = Take("^") || Take(@"\A") ? StateKind.Start
+            : Take("$") || Take(@"\z") || Take(@"\Z") ? StateKind.End
             : Take(@"\b") ? StateKind.Boundary
             : Take(@"\B") ? StateKind.NoBoundary
             : null;
@@ -246,11 +234,11 @@ internal sealed partial class PatternReader
         var (outerFlags, slot) = (_flags, -1);
         if (look is null && !Take("?:"))
         {
-            if (Take("?<") || TakeForeign("?P<"))
+            if (Take("?<") || Take("?P<"))
             {
                 slot = OpenGroup(Until('>'));
             }
-            else if (!TakeForeign("?"))
+            else if (!Take("?"))
             {
                 slot = OpenGroup(null);
             }
@@ -311,10 +299,9 @@ internal sealed partial class PatternReader
     /// <summary>Reads the name after `\p`. Returns its general categories, or adds its ranges.</summary>
     private uint Property(List<(int, int)> ranges, bool isNegated)
     {
-        var isNamed = Array.Exists(["{Is", "{gc=", "{General_Category="], TakeForeign) || Take("{");
+        var isNamed = Array.Exists(["{Is", "{gc=", "{General_Category=", "{"], Take);
         var name = isNamed ? Until('}') : throw new NotSupportedException();
         var bits = CharacterSet.CategoriesOf(name);
-        NeedsLevel3 |= bits == 0;
         if (UnicodeProperties.RangesOf(name) is { } found)
         {
             _parts += found.Length / 16;
@@ -382,7 +369,7 @@ internal sealed partial class PatternReader
                 categories |= Property(ranges, isNegated: letter == 'P');
                 return -1;
             case 'x':
-                return TakeForeign("{") ? Hex(Until('}')) : Hex(2);
+                return Take("{") ? Hex(Until('}')) : Hex(2);
             case 'u' when Take("{"):
                 return Hex(Until('}'));
             case 'u':

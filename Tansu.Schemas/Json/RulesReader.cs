@@ -43,9 +43,6 @@ internal sealed partial class RulesReader(bool isLenient) : IDisposable
     /// <summary>The number of subschemas that a check may try without needing them.</summary>
     public int Alternatives { get; private set; }
 
-    /// <inheritdoc cref="Schema.NeedsLevel3"/>
-    public bool NeedsLevel3 => _patterns.NeedsLevel3 || (_metaSchema ?? _partOfMetaSchema) is not null;
-
     /// <inheritdoc cref="Schema.SkippedPattern"/>
     public string? SkippedPattern => _patterns.Skipped;
 

@@ -17,9 +17,6 @@ internal sealed class Linker(IReadOnlyDictionary<string, string> references)
     private readonly Dictionary<(string Extendee, int Number), Field> _extensions = [];
     private HashSet<ProtoFile> _visible = [];
 
-    /// <inheritdoc cref="Schema.NeedsLevel3"/>
-    public bool NeedsLevel3 { get; private set; }
-
     /// <summary>An upper estimate of the memory of all files that were loaded.</summary>
     public long HeapBytes { get; private set; }
 
@@ -35,7 +32,6 @@ internal sealed class Linker(IReadOnlyDictionary<string, string> references)
         var paths = new HashSet<string>();
         file.Imports.RemoveAll(import => !paths.Add(import.Path));
         file.Imports.ForEach(import => import.File = Import(import.Path, depth + 1));
-        NeedsLevel3 |= file.Edition > 0 || file.Imports.Exists(import => import.File is null);
         _visible = [file];
         See(file.Imports);
 
@@ -293,7 +289,6 @@ internal sealed class Linker(IReadOnlyDictionary<string, string> references)
         if (declaration.WrittenOptions is { } written)
         {
             (declaration.Options, declaration.OptionTexts) = new OptionValues(this, declaration).Encode(written);
-            NeedsLevel3 |= declaration.OptionTexts.Length > 0;
             declaration.WrittenOptions = null;
         }
 

@@ -42,7 +42,6 @@ internal sealed class ProtobufSchema : Schema
         _types = _file is { Imports: [{ Modifier: "public", File: { } inner }] } && !_file.Children.Any()
             ? inner
             : _file;
-        NeedsLevel3 = linker.NeedsLevel3;
         HeapBytes = 1024 + linker.HeapBytes + 2L * Text.Length;
     }
 

@@ -169,7 +169,7 @@ internal sealed class ClusterOverview(KafkaClient client, CommandOutput output)
                 brokers[index] = await WithDetailsAsync(outline, brokers[index], token);
             }
 
-            return Array.Exists(brokers, static broker => broker.Features.FormatLevel >= HistoryRules.Level)
+            return Array.Exists(brokers, static broker => broker.Features.FormatLevel > 0)
                 ? await FindAsync(new DescribeHistory(), "the recovery window", token)
                 : null;
         }

@@ -100,10 +100,9 @@ let private floods: (string * (int -> string * string * string * string)) list =
 ]
 
 let private flooding (name: string, make: int -> string * string * string * string) =
-    (Tier.all
-     << testCase $"a flood from {name} pushes out only itself, by the fold of format level 2")
+    (Tier.all << testCase $"a flood from {name} pushes out only itself")
     <| fun () ->
-        let state = ref { Catalog.initial with Level = 2 }
+        let state = ref Catalog.initial
         let written = ResizeArray<CatalogEvent>()
 
         let record nowMs (principal, address, action, subject) =
@@ -234,26 +233,6 @@ let tests =
                     CreatePartitions([| { Topic = "a"; Count = 4 } |], true)
                 ] do
                 Expect.isEmpty (decide state command).Events "no event"
-
-        testCase "at level 1 changes are only told, and the upgrade is the first record"
-        <| fun () ->
-            let released = { Catalog.initial with Level = 1 }
-            let created = decide released (create [ "a" ])
-            Expect.equal (changesOf created) [ "create topic|a|partitions=1" ] "for the log"
-            Expect.all created.Events _.IsTopicCreated "nothing that older brokers cannot read"
-            Expect.isEmpty (decide released (security (SetClosed true))).Events "no mark"
-
-            Expect.isEmpty
-                (decide
-                    released
-                    (RecordChanges(olga, [| { Area = AuditArea.Data; Action = "a"; Subject = ""; Details = "" } |], 0L)))
-                    .Events
-                "no record"
-
-            Expect.equal
-                (trailOf (after released (RaiseClusterLevel(2, false))))
-                [ "raise format level|cluster|2 (was 1)" ]
-                "the upgrade"
 
         testCase "a flood of topics stays within the limits, and hides no change of a user"
         <| fun () ->

@@ -1,73 +1,50 @@
-/// The format level only rises, and rules keep to the level of their log.
+/// The first change of an older log raises its format level, and no rule depends on the level.
 module Tansu.PropertyTests.Domain.FormatLevels
 
 open Expecto
 open Tansu.Domain
 open Tansu.PropertyTests.Domain.Given
 
-let private decide state command =
-    Catalog.decide catalogSettings state command (at 5L)
+/// Checks that commands have their usual events at every level, after the rise.
+let private expectRaised (rulesAt: int -> IDecider<_, _, _, _>) raised (changing, asking, idle) =
+    let eventsAt level command =
+        let rules = rulesAt level
+        rules.Decide(rules.Initial, command, at 5L).Events
 
-let private released = { Catalog.initial with Level = 1 }
+    Expect.isNonEmpty (eventsAt FormatLevel.Highest changing) "a change"
+    Expect.isEmpty (eventsAt FormatLevel.Highest asking) "a second rise"
+
+    for level in FormatLevel.Lowest .. FormatLevel.Highest - 1 do
+        for command in [ changing; asking ] do
+            let usual = eventsAt FormatLevel.Highest command
+            Expect.equal (eventsAt level command) [| raised FormatLevel.Highest; yield! usual |] $"level {level}"
+
+        for command in idle do
+            Expect.isEmpty (eventsAt level command) $"no change at level {level}"
 
 let tests =
     testList "format levels" [
-        testCase "the catalog's level rises once, and never falls or passes the highest"
+        testCase "the metadata log rises with its first change, or on request"
         <| fun () ->
-            let raised = decide released (RaiseClusterLevel(2, false))
-            Expect.equal raised.Events [| ClusterLevelRaised 2 |] "raised"
-            Expect.isEmpty (decide released (RaiseClusterLevel(2, true))).Events "only judged"
-            let state = evolveCatalog released raised.Events
+            let idle = [
+                RaiseClusterLevel(FormatLevel.Highest, true)
+                RaiseClusterLevel(2, false)
+                DeregisterNode 1
+            ]
 
-            Expect.equal
-                (decide state (RaiseClusterLevel(2, false)))
-                { Events = [||]; Reply = ChangeJudged ValueNone }
-                "again"
+            (AddSchemaLog, RaiseClusterLevel(FormatLevel.Highest, false), idle)
+            |> expectRaised (fun level -> CatalogDecider(catalogSettings, level)) ClusterLevelRaised
 
-            for level, why in [ 1, "cannot be lowered"; FormatLevel.Highest + 1, "Install a newer version" ] do
-                match decide state (RaiseClusterLevel(level, false)) with
+        testCase "a shard rises with its first change, or on a request for any level"
+        <| fun () ->
+            (RaiseShardEpoch 7L, RaiseShardLevel 2, [ ForgetExpired ])
+            |> expectRaised (fun level -> ShardDecider(shardSettings, level)) ShardLevelRaised
+
+        testCase "a request for another level is rejected"
+        <| fun () ->
+            for level, why in [ 3, "cannot be lowered"; FormatLevel.Highest + 1, "Install a newer version" ] do
+                match Catalog.decide catalogSettings Catalog.initial (RaiseClusterLevel(level, false)) (at 5L) with
                 | { Events = [||]; Reply = ChangeJudged(ValueSome(InvalidUpdateVersion reason)) } ->
                     Expect.stringContains reason why "the reason"
-                | _ -> failtest $"level {level} is not refused"
-
-        testCase "a shard's level rises once"
-        <| fun () ->
-            let raiseTo level state =
-                (Shard.decide shardSettings state (RaiseShardLevel level) (at 5L)).Events
-
-            let old = { Shard.initial with Level = 1 }
-            Expect.equal (raiseTo 2 old) [| ShardLevelRaised 2 |] "raised"
-            let state = evolveShard old (raiseTo 2 old) { EntryNumber = 1L; TimeMs = 5L }
-            Expect.equal (state.Level, raiseTo 2 state, raiseTo 1 state) (2, [||], [||]) "it stays"
-
-        testCase "a new replication factor has an event of its own only from level 2 on"
-        <| fun () ->
-            let topic: NewTopic = {
-                Name = "a"
-                Id = topicId 1
-                PartitionCount = 1
-                ReplicationFactor = 1
-                Configs = Map.empty
-            }
-
-            let state =
-                evolveCatalog released (decide released (CreateTopics([| topic |], false))).Events
-
-            let change = ChangeReplicationFactors [| { Topic = "a"; ReplicationFactor = 3 } |]
-            let replaced = { state.TopicsByName["a"] with ReplicationFactor = 3 }
-            Expect.equal (decide state change).Events [| TopicCreated replaced |] "level 1"
-
-            Expect.equal
-                (decide { state with Level = 2 } change).Events
-                [| ReplicationFactorChanged(topicId 1, 3) |]
-                "level 2"
-
-        testCase "a feature above the level is refused with the command that raises it"
-        <| fun () ->
-            let reason =
-                "Undo needs format level 2, and the cluster is at level 1. "
-                + "When all brokers run Tansu 0.2.0 or later, run `tansu cluster upgrade`."
-
-            Expect.equal (FormatLevel.require 2 "Undo" 1) (ValueSome(FormatLevelTooLow reason)) "below"
-            Expect.equal (FormatLevel.require 2 "Undo" 2) ValueNone "at the level"
+                | other -> failtest $"%A{other}"
     ]

@@ -52,7 +52,7 @@ let private topicOf (state: CatalogState) = state.TopicsByName["t"]
 
 let private reason state command =
     match (decide state command).Reply with
-    | TopicsJudged [| TopicRefused(InvalidConfig reason | FormatLevelTooLow reason) |] -> reason
+    | TopicsJudged [| TopicRefused(InvalidConfig reason) |] -> reason
     | _ -> failtest "expected a refusal"
 
 let private cleanupAt nowMs (state: CatalogState) =
@@ -166,7 +166,6 @@ let tests =
         <| fun () ->
             let iceberg = create [ "tansu.lake", "iceberg" ]
             Expect.stringContains (reason Catalog.initial iceberg) "--lake-url" "no lake"
-            Expect.stringContains (reason { withLake with Level = 1 } iceberg) "tansu cluster upgrade" "level 1"
 
             Expect.stringContains
                 (reason withLake (create [ "tansu.lake", "parquet"; "tansu.lake.mode", "upsert" ]))
@@ -177,12 +176,6 @@ let tests =
                 Expect.stringContains (reason (withTable []) (set "tansu.lake.partition.by" terms)) "Specify none" terms
 
             Expect.isOk (TopicConfig.validate "tansu.lake.partition.by" "to.country, month(order.at)") "two terms"
-
-            for setting in [ "tansu.lake.mode", "cdc"; "tansu.lake.schema", "infer" ] do
-                Expect.stringContains (reason { withLake with Level = 2 } (create [ setting ])) "upgrade" "level 2"
-
-        testCase "level 1 stores nothing of a lake"
-        <| fun () -> Expect.isEmpty (decide { Catalog.initial with Level = 1 } (lake 1 "s3://one")).Events "events"
 
         testCase "compacted topics have upserts, unless the format or the mode says otherwise"
         <| fun () ->
@@ -238,14 +231,13 @@ let tests =
             Expect.equal (deletedAt 10_100L (after (backlog 6L 10_000L) behind)) 6L "the oldest backlog counts"
             Expect.equal (deletedAt 10_100L (after (report "s3://one" [| 4L |]) behind)) 4L "the table has passed it"
 
-        testCase "from level 4 on a compacted topic has an active segment, where a repair accepts only exact copies"
+        testCase "a compacted topic has an active segment, where a repair accepts only exact copies"
         <| fun () ->
-            for level, expected in [ 3, false; 4, true ] do
-                let state = { withTable [ "cleanup.policy", "compact" ] with Level = level }
-                let key: TopicPartition = { TopicId = (topicOf state).Id; Partition = 0 }
-                let totals bytes = { TotalBytes = bytes; LatestTimestampMs = 1L }
-                Expect.equal (cleanupAt 9L state).SegmentsSinceMs.IsSome expected "an active segment"
-                Expect.notEqual (RepairRules.acceptsPart state records key 0L (totals 2L) (totals 1L)) expected "a part"
+            let state = withTable [ "cleanup.policy", "compact" ]
+            let key: TopicPartition = { TopicId = (topicOf state).Id; Partition = 0 }
+            let totals bytes = { TotalBytes = bytes; LatestTimestampMs = 1L }
+            Expect.isTrue (cleanupAt 9L state).SegmentsSinceMs.IsSome "an active segment"
+            Expect.isFalse (RepairRules.acceptsPart state records key 0L (totals 2L) (totals 1L)) "a part"
 
         testCase "compaction by key and merging respect the table too"
         <| fun () ->

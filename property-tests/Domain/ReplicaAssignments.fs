@@ -19,15 +19,14 @@ let private topic: Topic = {
 
 let tests =
     testList "replica assignments" [
-        testCase "only changed assignments of existing partitions are stored, and only from level 4 on"
+        testCase "only changed assignments of existing partitions are stored"
         <| fun () ->
-            let eventsAt level =
+            let events =
                 { Events = [||]; Reply = TopicsJudged [| TopicChanged topic |] }
-                |> PreferredReplicas.assign level [| Map [ for index in 0..2 -> index, [| 3; 1; 2 |] ] |]
+                |> PreferredReplicas.assign [| Map [ for index in 0..2 -> index, [| 3; 1; 2 |] ] |]
                 |> _.Events
 
-            Expect.equal (eventsAt 4) [| ReplicasAssigned(topic.Id, Map [ 1, [| 3; 1; 2 |] ]) |] "level 4"
-            Expect.isEmpty (eventsAt 3) "level 3"
+            Expect.equal events [| ReplicasAssigned(topic.Id, Map [ 1, [| 3; 1; 2 |] ]) |] "the events"
 
         testCase "the first assigned node that can lead does, and dead nodes are left out"
         <| fun () ->

@@ -234,7 +234,7 @@ let private catalogEvents: CatalogEvent list =
 
 let private roundTrip (codec: ILogCodec<'State, 'Event>) (event: 'Event) =
     use writer = new KafkaWriter()
-    codec.WriteEvent(writer, FormatLevel.Highest, event)
+    codec.WriteEvent(writer, event)
 
     let mutable reader =
         KafkaReader(ReadOnlyMemory(writer.ToArray()), KafkaReader.DefaultMaxElements)
@@ -287,11 +287,7 @@ let private codecs =
                     KafkaReader(ReadOnlyMemory(writer.ToArray()), KafkaReader.DefaultMaxElements)
 
                 match codec.ReadEvent &reader with
-                | TopicCreated topic ->
-                    Expect.equal (topic.FirstShard, topic.ReplicationFactor) (1, factor) "read"
-                    use again = new KafkaWriter()
-                    codec.WriteEvent(again, 1, TopicCreated topic)
-                    Expect.equal (again.ToArray()) (writer.ToArray()) "written as it was read"
+                | TopicCreated topic -> Expect.equal (topic.FirstShard, topic.ReplicationFactor) (1, factor) "read"
                 | _ -> failtest "another event"
 
         testCase "a node from before there were leases reads back as one whose lease has ended"
@@ -399,8 +395,7 @@ let private codecs =
             let producerIds = Array.init (KafkaReader.DefaultMaxElements + 1) int64
             let events = Collections.Generic.List [ ProducersExpired(partition 0, producerIds) ]
 
-            let head =
-                codec.EncodeEntry(CommitId(Guid.Empty, 1L), CommitId(), 1L, events, Shard.initial)
+            let head = codec.EncodeEntry(CommitId(Guid.Empty, 1L), CommitId(), 1L, events)
 
             let entry = codec.DecodeEntry(EntryHead(1L, head, 0))
             Expect.equal entry.Events.Count 1 "the event"
@@ -408,8 +403,7 @@ let private codecs =
         testCase "a snapshot in which something is twice that can be there once is refused as damaged"
         <| fun () ->
             use writer = new KafkaWriter()
-            LevelMark.Write(writer, FormatLevel.Highest)
-            Storage.SnapshotHeader(EntryNumber = 1L, TimeMs = 1L).Write(writer, Storage.SnapshotHeader.HighestVersion)
+            LevelMark.WriteHeader(writer, Storage.SnapshotHeader(EntryNumber = 1L, TimeMs = 1L))
             writer.WriteInt8(sbyte Storage.ShardSnapshot.HighestVersion)
 
             Storage

@@ -114,14 +114,13 @@ type LogJudge
         (ShardCodec() :> ILogCodec<ShardState, ShardEvent>).WriteState(writer, state)
         writer.ToArray()
 
-    /// Checks that a head or a snapshot names the level of its state. Older brokers read it up to the upgrade, and
-    /// cannot append after it.
-    let expectLevel (what: string) (content: ReadOnlyMemory<byte>) (state: ShardState) =
+    /// Checks that a head or a snapshot has the highest level, after which older brokers cannot append.
+    let expectLevel (what: string) (content: ReadOnlyMemory<byte>) =
         let mutable reader = KafkaReader content
         let level = LevelMark.Read &reader
 
-        if level <> state.Level then
-            violation $"{what} has format level {level} in a log of level {state.Level}"
+        if level <> FormatLevel.Highest then
+            violation $"{what} has format level {level}"
 
     /// Reads the records that an event refers to.
     let readBytes number (payload: ReadOnlyMemory<byte>) (dataObject: string | null) position length =
@@ -285,7 +284,7 @@ type LogJudge
                 | GroupChanged(ClassicGroupId, change) -> expectOneOwner change state
                 | _ -> ()
 
-            expectLevel $"entry {number}" (headOf content) state
+            expectLevel $"entry {number}" (headOf content)
             storage.CheckCounts(number, state)
             expectStable number this.State state
             note $"entry {number} of {logName} is created with {entry.Events.Count} events"
@@ -304,7 +303,7 @@ type LogJudge
             violation $"snapshot {number} is stored while the log ends at {this.Tail}"
         else
             let published = codec.DecodeSnapshot content
-            expectLevel $"snapshot {number}" content states[int number]
+            expectLevel $"snapshot {number}" content
 
             if not ((bytesOf published.State).AsSpan().SequenceEqual(bytesOf states[int number])) then
                 violation $"snapshot {number} is not the fold of the log up to it"

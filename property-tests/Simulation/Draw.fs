@@ -84,8 +84,6 @@ let private drawFor (random: Random) control (features: Set<Feature>) (brokers: 
     FirstLevel =
         if not (features.Contains Feature.Upgrade) then
             FormatLevel.Highest
-        elif features.Contains Feature.DataStore then
-            2
         else
             random.Next(FormatLevel.Lowest, FormatLevel.Highest)
     Partitions = random.Next(1, 6)
@@ -394,7 +392,6 @@ let paired (random: Random) (control: Control) =
 
     {
         drawn with
-            FirstLevel = max StandbyRules.Level drawn.FirstLevel
             BrokerPatience = drawn.BrokerPatience + seconds 3.0
             LongestPause = min drawn.LongestPause (seconds 90.0)
             // Reading ahead into the tiny cache would make the last reader take minutes.

@@ -23,6 +23,7 @@ open Tansu.Web.SchemaApi
 open Tansu.PropertyTests
 open Tansu.PropertyTests.Clocks
 open Tansu.PropertyTests.Handlers.Desk
+open Tansu.PropertyTests.Replica
 open Tansu.PropertyTests.StoredData.Archives
 open Tansu.PropertyTests.StoredData.Asking
 open Tansu.PropertyTests.StoredData.Covering
@@ -56,21 +57,32 @@ let private copy (kept: Kept) =
         return home
     }
 
+let private optionsOf (kept: Kept) (clock: TimeProvider) isTooOld =
+    ClusterOptions(
+        AdvertisedHost = "127.0.0.1",
+        AdvertisedPort = kept.Expected.Port,
+        TimeProvider = clock,
+        ShardCount = 1,
+        IsTooOldAsync = (fun _ _ _ -> Task.FromResult isTooOld)
+    )
+
 /// Opens a store as a broker does, at the address of a broker that wrote it.
 let private using (kept: Kept) (home: Home) (body: Desk -> Task<unit>) =
     task {
         let clock = clockOf kept.Expected.WrittenUntilMs
         let! store = home.Open(StoreOptions(TimeProvider = clock))
 
-        let options =
-            ClusterOptions(
-                AdvertisedHost = "127.0.0.1",
-                AdvertisedPort = kept.Expected.Port,
-                TimeProvider = clock,
-                ShardCount = 1
-            )
+        let! desk =
+            Desk.Open(store = store, options = optionsOf kept clock false, time = clock)
 
-        let! desk = Desk.Open(store = store, options = options, time = clock)
+        let cluster = desk.Broker.Cluster
+        let ofShards = [ for shard in cluster.Shards -> shard.Replica.Current.State.Level ]
+
+        Expect.allEqual
+            (cluster.Catalog.Level :: ofShards)
+            Tansu.Domain.FormatLevel.Highest
+            "the levels after the start"
+
         do! body desk
         do! (desk :> IAsyncDisposable).DisposeAsync()
         do! store.DisposeAsync()
@@ -81,8 +93,13 @@ let private compare (expected: string list) (actual: string list) =
     let line index (lines: string array) =
         if index < lines.Length then lines[index] else "(nothing)"
 
-    let expected = Array.ofList (withoutFillers expected)
-    let actual = Array.ofList (withoutFillers actual)
+    // A start raises the format level.
+    let comparable lines =
+        withoutFillers lines
+        |> List.filter (fun (line: string) -> not (line.StartsWith "format level "))
+        |> Array.ofList
+
+    let expected, actual = comparable expected, comparable actual
 
     let differing = [
         for index in 0 .. max expected.Length actual.Length - 1 do
@@ -215,10 +232,10 @@ let private opens (kept: Kept) =
             home.Clear()
         })
 
-/// Compares the values of a site's store, fork and backup. Then goes on with its features, before and after the format
-/// level is raised.
+/// Compares the values of a site's store, fork and backup. Then goes on with its tables and its recovery
+/// window.
 let private opensSite (kept: Kept) =
-    testCaseTask $"the site of {kept.Version} has every value that it had, and is used at both levels" (fun () ->
+    testCaseTask $"the site of {kept.Version} has every value that it had, and is used" (fun () ->
         task {
             let! home, (_, logs) = readCopy kept
             let serve = serveAt (clockOf kept.Expected.WrittenUntilMs)
@@ -229,21 +246,29 @@ let private opensSite (kept: Kept) =
                 Sites.serving serve (Sites.flagsOf "store") (fun ports ->
                     task {
                         do! FeatureActs.featuresGoOn ports "anna"
-                        let! upgrade = CommandLine.Running.run ports.Bootstrap [ "cluster"; "upgrade" ]
-                        Expect.equal upgrade.ExitCode 0 upgrade.Error
                         do! FeatureActs.featuresGoOn ports "bertram"
                     })
 
             home.Clear()
         })
 
+/// Lists the entries and snapshots of a directory with their hashes.
+let private logFiles (url: string) = [
+    for pattern in [ "*.log"; "snapshot-*" ] do
+        for file in
+            Directory.GetFiles(Uri(url).LocalPath, pattern, SearchOption.AllDirectories)
+            |> Array.sort -> file, Convert.ToHexString(Security.Cryptography.SHA256.HashData(File.ReadAllBytes file))
+]
+
 /// Compares the values of each store of a pair, and then continues the pair.
 let private opensPair (kept: Kept) (pair: Pairs.Pair) =
-    testCaseTask $"{kept.Name} of {kept.Version} has every value that it had, and continues at both levels" (fun () ->
+    testCaseTask $"{kept.Name} of {kept.Version} has every value that it had, and continues" (fun () ->
         task {
             let! home, (_, logs) = readCopy kept
             let clock = clockOf kept.Expected.WrittenUntilMs
+            let before = logFiles pair.Passive
             let! lines = Pairs.pairLines pair (serveAt clock) kept.Expected.WrittenUntilMs
+            Expect.equal (logFiles pair.Passive) before "a broker that only reads a store does not raise it"
             compare kept.Expected.Lines (logs @ lines)
             use program = new Brokers.Program(EndToEnd.RealBroker.tansu, home, 1)
             do! Pairs.resume pair clock (serveAt clock) program
@@ -262,6 +287,122 @@ let private opensWithoutSnapshots (kept: Kept) =
 
             let! _, logs = read kept home
             do! using kept home (expectsAll kept logs)
+            home.Clear()
+        })
+
+/// A store of each older format level, without further stores.
+let private older =
+    all
+    |> List.filter (fun kept ->
+        List.contains $"{kept.Version}/{kept.Name}" [
+            "7994bac/file"
+            "7038a09/file-secured"
+            "c97b0d2f/file-upgraded"
+            "169addf7/file-upgraded"
+        ])
+
+/// A store that counts as shared, and whose appends have this outcome.
+let private scripted (step: ScriptedLog.Step) (inner: IStore) = {
+    new IStore with
+        member _.Description = inner.Description
+        member _.Limits = StoreLimits(2000, TimeSpan.Zero, IsShared = true)
+        member _.Blobs = inner.Blobs
+        member _.DisposeAsync() = ValueTask.CompletedTask
+
+        member _.GetOrCreateClusterAsync(proposed, token) =
+            inner.GetOrCreateClusterAsync(proposed, token)
+
+        member _.OpenLogAsync(name, token) =
+            let log = ScriptedLog.ScriptedLog(inner.OpenLogAsync(name, token).AsTask().Result)
+            log.Script(List.replicate 100 step)
+            ValueTask<IEventLog> log
+}
+
+/// Starts a broker that dies after this many appends. Returns the reason if the start has failed.
+let private startUntil (appends: int) (isTooOld: bool) (kept: Kept) (home: Home) =
+    task {
+        let clock, left = clockOf kept.Expected.WrittenUntilMs, ref appends
+        use! store = home.Open(StoreOptions(TimeProvider = clock))
+        use turn = new SemaphoreSlim(1)
+
+        // Appends take turns, so that none is in flight when the store is closed.
+        let attempt (append: unit -> Task<AppendOutcome>) =
+            task {
+                do! turn.WaitAsync()
+
+                try
+                    left.Value <- left.Value - 1
+
+                    if left.Value < 0 then
+                        raise (StoreRefusedException "crashed")
+
+                    return! append ()
+                finally
+                    turn.Release() |> ignore
+            }
+
+        try
+            let options = optionsOf kept clock isTooOld
+
+            use! _cluster =
+                Cluster.OpenAsync(scripted (ScriptedLog.Custom attempt) store, options, CancellationToken.None)
+
+            return None
+        with :? StoreException as failure ->
+            return Some failure.Message
+    }
+
+let private survivesCrashes (kept: Kept) =
+    testCaseTask $"{kept.Name} of {kept.Version} is raised, whichever write a crash has prevented" (fun () ->
+        task {
+            let mutable appends, hasCrashed = 0, true
+
+            while hasCrashed do
+                let! home = copy kept
+                let! _, logs = read kept home
+                let! failure = startUntil appends false kept home
+                do! using kept home (expectsAll kept logs)
+                do! using kept home goOn
+                home.Clear()
+                hasCrashed <- failure.IsSome
+                appends <- appends + 1
+
+            Expect.isGreaterThan appends 2 "crashes before and between the rises"
+        })
+
+let private staysUntouched (kept: Kept) =
+    testCaseTask $"{kept.Name} of {kept.Version} is not raised by a check, a dump or a backup" (fun () ->
+        task {
+            let! home = copy kept
+            use scratch = new EndToEnd.RealBroker.Scratch()
+            use program = new Brokers.Program(EndToEnd.RealBroker.tansu, home, 1)
+
+            let before = logFiles home.Engine
+
+            for arguments in
+                [
+                    [ "check"; "--storage-engine"; home.Engine ]
+                    [ "dump"; "--storage-engine"; home.Engine ]
+                    [ "restore"; home.Engine; scratch.Store; "--yes" ]
+                    [ "check"; "--storage-engine"; scratch.Store ]
+                ] do
+                let! ran = program.Run arguments
+                Expect.equal ran.exitCode 0 $"%A{arguments}: {ran.output}{ran.error}"
+
+            Expect.equal (logFiles home.Engine) before "the logs"
+            home.Clear()
+        })
+
+let private rejectsOlderBroker =
+    testCaseTask "a start beside a broker that cannot follow fails before its first entry" (fun () ->
+        task {
+            let kept = older |> List.find (fun kept -> kept.Version = "7038a09")
+            let! home = copy kept
+            let! failure = startUntil 0 true kept home
+            Expect.stringContains (string failure) "Stop all older brokers" "the way out"
+            do! using kept home (fun _ -> Task.FromResult())
+            let! later = startUntil 100 true kept home
+            Expect.isNone later "no broker is asked once the level is raised"
             home.Clear()
         })
 
@@ -365,6 +506,10 @@ let tests =
         Tier.all covered
         coveredKinds
         Shelving.tests
+        rejectsOlderBroker
+        for kept in older do
+            survivesCrashes kept
+            staysUntouched kept
         for kept in all do
             match Pairs.tryFind kept.Name with
             | Some pair -> opensPair kept pair

@@ -210,7 +210,7 @@ let pairLines (pair: Pair) (serve: Sites.Serving) (writtenUntilMs: int64) =
         return List.ofSeq lines
     }
 
-/// Continues the tables and the standby of an archived pair, before and after the format level is raised.
+/// Continues the tables and the standby of an archived pair.
 let resume (pair: Pair) (clock: TimeProvider) (serve: Sites.Serving) (program: Program) =
     task {
         if pair.Stage = Promoted then
@@ -226,7 +226,6 @@ let resume (pair: Pair) (clock: TimeProvider) (serve: Sites.Serving) (program: P
                     do! JsonTables.write ports 4
                     do! JsonTables.expectRounds ports 4
                     do! awaitStandby clock ports.Bootstrap
-                    do! Running.succeed ports.Bootstrap [ "cluster"; "upgrade" ] :> Task
                     do! JsonTables.write ports 5
                     do! JsonTables.expectRounds ports 5
 

@@ -73,7 +73,6 @@ let upgraded (archive: string) (program: Program) =
     task {
         do! program.Home.Fill archive
         use real = program.Start(quiet @ [ "--open-cluster"; "true" ])
-        do! admin real "cluster upgrade"
         real.Kill()
         return now ()
     }

@@ -48,7 +48,6 @@ let private upgrade (archive: string) =
         let released = replica.Current.State
         Expect.exists released.Partitions.Values (fun one -> not one.Pages.IsEmpty) "pages of the released version"
         let before = recordsOf reader released
-        let! _ = replica.SubmitAsync(RaiseShardLevel 2, Payload.None, CheckedStore.Timeout)
 
         let options =
             CompactorOptions(

@@ -1,10 +1,12 @@
-/// Runs each released program and today's on one store: before the format level is raised, while it is, and after.
+/// Upgrades a cluster from the last release to today's program and back, with both running at once.
 module Tansu.PropertyTests.StoredData.Upgrading
 
 open System
 open System.Threading.Tasks
 open Expecto
+open Tansu.Adapters.Stores
 open Tansu.Domain
+open Tansu.Engine
 open Tansu.PropertyTests
 open Tansu.PropertyTests.CommandLine
 open Tansu.PropertyTests.EndToEnd.RealBroker
@@ -16,11 +18,9 @@ open Tansu.PropertyTests.StoredData.Observing
 open Tansu.PropertyTests.StoredData.SecurityActs
 open Tansu.PropertyTests.StoredData.TopicActs
 
-/// The highest format level and the commit of each release, the oldest first.
+/// The commit of each release, the oldest first.
 let private releases = [
-    for line in IO.File.ReadLines(IO.Path.Combine(Writing.folder, "commits.tsv")) do
-        let fields = line.Split '\t'
-        int fields[1], fields[0]
+    for line in IO.File.ReadLines(IO.Path.Combine(Writing.folder, "commits.tsv")) -> line.Split('\t')[0]
 ]
 
 /// Builds a released commit. Returns the command that runs it.
@@ -35,7 +35,7 @@ let private releasedProgram (commit: string) =
 /// Broker of one version, with the port at which users authenticate.
 type private Started = { Real: RealBroker; Port: int; SecuredPort: int; MetricsPort: int; Features: Ports option }
 
-/// Starts a broker. With `places`, the flags for a data store and a lake, it has the features of level 2.
+/// Starts a broker. With `places`, the flags for a data store and a lake, it has schemas and tables.
 let private launch (places: string list) (program: Program) (securedPort: int) =
     let registryPort, metricsPort = Machine.freePort (), Machine.freePort ()
     let metrics = [ "--metrics-listener-url"; $"tcp://127.0.0.1:{metricsPort}" ]
@@ -90,10 +90,10 @@ let private contentOf (started: Started) (users: string list) =
         | None -> return lines.Tail
         | Some ports ->
             let! features = featureLines ports true
-            // The history lists the topic of `upgradeBeside` once the test has deleted it.
+            // The history lists the topic of `roll` once the test has deleted it.
             return
                 lines.Tail
-                @ List.filter (fun (line: string) -> not (line.Contains "name during,")) features
+                @ List.filter (fun (line: string) -> not (line.Contains "name during")) features
     }
 
 let private expectContent (what: string) (expected: string list) (started: Started) (users: string list) =
@@ -123,10 +123,6 @@ let private hasMetric (pattern: string) (started: Started) =
 let private hasForwarded =
     hasMetric @"tansu_forwarded_commands_total\S+shard\S+ [1-9]"
 
-let private expectTooOld (exitCode: int) (said: string) =
-    Expect.equal exitCode 1 said
-    Expect.stringContains said "a newer version of Tansu wrote" "the released broker says why it ends"
-
 /// Produces to the three partitions of a topic in turn, until `isOver` holds. Notes the acknowledged records and the
 /// failures. A request fails while the broker does not know the topic yet, and after it has ended.
 let private produceUntil
@@ -153,51 +149,48 @@ let private produceUntil
                 do! Task.Delay 100
     }
 
-/// Upgrades while both versions take records. That ends the older broker, unless it has the highest level too. Only the
-/// last release links with this version.
-let private upgradeBeside (releasedLevel: int, commit: string) (older: Started) (newer: Started) =
+/// Starts today's program beside the last release while that takes records, lets both take some, and stops it again.
+let private roll (topic: string) (older: Started) (launchNewer: unit -> Started) =
     task {
-        do! admin newer.Real "topic create during --partitions 3 --config retention.ms=-1"
-        let isOver = ref false
+        do! admin older.Real $"topic create {topic} --partitions 3 --config retention.ms=-1"
+        let isOver, hasLeft = ref false, ref false
         let ofOlder, ofNewer = ResizeArray(), ResizeArray()
         let failures = Collections.Concurrent.ConcurrentQueue()
-        let toOlder = produceUntil older "during" (fun () -> isOver.Value) failures ofOlder
-        let toNewer = produceUntil newer "during" (fun () -> isOver.Value) failures ofNewer
+        let toOlder = produceUntil older topic (fun () -> isOver.Value) failures ofOlder
+
+        let continues (what: string) (acknowledged: ResizeArray<_>) =
+            let before = acknowledged.Count
+            atLast what (fun () -> acknowledged.Count >= before + 3)
 
         try
             try
-                do! atLast "both versions take records" (fun () -> min ofOlder.Count ofNewer.Count >= 3)
+                do! continues "the last release takes records" ofOlder
+                let newer = launchNewer ()
+                use _ = newer.Real
+                let toNewer = produceUntil newer topic (fun () -> hasLeft.Value) failures ofNewer
+                do! continues "today's program takes records" ofNewer
+                do! continues "the last release follows" ofOlder
+                do! atLast "the versions link" (fun () -> hasForwarded older || hasForwarded newer)
+                stop newer
+                hasLeft.Value <- true
+                do! toNewer
+                do! continues "the last release continues alone" ofOlder
             with :? AssertException as failure ->
                 let causes = String.concat "\n" (Seq.distinct failures)
-                failtest $"{failure.Message}\n{causes}\n{older.Real.Log}\n{newer.Real.Log}"
-
-            if commit = snd (List.last releases) then
-                do! atLast "the versions link" (fun () -> hasForwarded older || hasForwarded newer)
-
-            if releasedLevel = FormatLevel.Highest then
-                do! admin newer.Real "cluster upgrade"
-                let before = ofOlder.Count
-                do! atLast "the older broker continues" (fun () -> ofOlder.Count >= before + 3)
-            else
-                let! refusal = Running.fail newer.Real.Bootstrap [ "cluster"; "upgrade" ]
-
-                Expect.stringContains
-                    refusal
-                    $"broker 1 cannot read format level {FormatLevel.Highest}"
-                    "the older broker is named"
-
-                do! admin newer.Real "cluster upgrade --force"
-                expectTooOld (older.Real.WaitForExit()) older.Real.Log
+                failtest $"{failure.Message}\n{causes}\n{older.Real.Log}"
         finally
+            hasLeft.Value <- true
             isOver.Value <- true
 
-        let! _ = Task.WhenAll(toOlder, toNewer)
-        use client = new DistantBroker(newer.Real.Bootstrap)
+        do! toOlder
+        use client = new DistantBroker(older.Real.Bootstrap)
 
         for partition, offset, text in Seq.append ofOlder ofNewer do
-            let! fetched = fetchPartition client 0y (place "during" partition) offset
+            let! fetched = fetchPartition client 0y (place topic partition) offset
             let bytes = Text.Encoding.Latin1.GetString(fetched.Records.Joined().Span)
             Expect.stringContains bytes text $"the record at {offset} of partition {partition}"
+
+        do! admin older.Real $"topic delete {topic}"
     }
 
 /// Makes a backup with the released program, and renews it with today's. The released program must still find it sound.
@@ -215,22 +208,29 @@ let private backUp (older: Program) (newer: Program) (places: string list) (back
             Expect.equal ran.exitCode 0 (ran.output + ran.error)
     }
 
-let private upgrade (releasedLevel: int, commit: string) (kind: string) =
+/// Upgrades a cluster that the last release runs at a format level. Level 1 has no schemas, tables or further stores.
+let private upgrade (firstLevel: int) (kind: string) =
     task {
-        let released = releasedProgram commit
-        let isShared = kind <> "file"
-        let raisesLevel = releasedLevel < FormatLevel.Highest
+        let released = releasedProgram (List.last releases)
+        let isShared, hasStandby = kind <> "file", firstLevel > 1
         use scratch = new Scratch()
         let! home = fresh kind
-        let! data = fresh (if isShared && releasedLevel > 1 then "s3" else "file")
-        let hasStandby = releasedLevel >= StandbyRules.Level
+        let! data = fresh (if isShared && hasStandby then "s3" else "file")
         let! standby = fresh (if hasStandby then kind else "file")
         let home = { home with Environment = home.Environment @ data.Environment }
 
+        if firstLevel < FormatLevel.Highest then
+            use! store = home.Open StoreOptions.Default
+            let identity = ClusterIdentity.Propose(null, 3, firstLevel, TimeProvider.System)
+
+            let! _ =
+                store.GetOrCreateClusterAsync(ClusterIdentity.Encode identity, Threading.CancellationToken.None)
+
+            ()
+
         let places = [
-            if releasedLevel > 1 then
-                yield! [ "--data-store"; data.Engine; "--lake-url"; $"file://{scratch.Path}/lake" ]
             if hasStandby then
+                yield! [ "--data-store"; data.Engine; "--lake-url"; $"file://{scratch.Path}/lake" ]
                 yield! [ "--standby-store"; standby.Engine ]
         ]
 
@@ -245,7 +245,14 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         use older = new Program(released, home, 3)
         // Today's program takes the released one's place, as the same node.
         use newer = new Program(tansu, home, 3, older.Port)
+        use other = new Program(tansu, home, 3)
         let securedPort = Machine.freePort ()
+
+        let rollBeside (topic: string) (started: Started) : Task =
+            if isShared then
+                roll topic started (fun () -> launch other (Machine.freePort ()))
+            else
+                Task.CompletedTask
 
         let first = launch older securedPort
         use _ = first.Real
@@ -253,6 +260,9 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         do! mirror older first.Real
         do! withFeatures first (fun ports -> useFeatures first.Real ports "anna")
         let! written = contentOf first [ "anna" ]
+        let! level = levelOf first
+        Expect.equal level (int64 firstLevel) "the level of the last release"
+        do! rollBeside "during-first" first
         stop first
 
         let second = launch newer securedPort
@@ -273,16 +283,14 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
 
         do! atLast "today's program has saved snapshots" (fun () -> passes "" second.Real > 0)
         let! level = levelOf second
-        Expect.equal level (int64 releasedLevel) "the level stays"
+        Expect.equal level (int64 FormatLevel.Highest) "the level after the start"
         let users = [ "anna"; "bertram" ]
         let! extended = contentOf second users
         stop second
         let! dump = newer.Run [ "dump"; "--storage-engine"; home.Engine ]
 
-        if releasedLevel = 1 then
-            Expect.isTrue
-                (dump.output.Contains "(hidden)" && not (dump.output.Contains "salt="))
-                "a dump hides the keys"
+        if firstLevel = 1 then
+            Expect.isFalse (dump.output.Contains "salt=") "a dump hides the keys"
 
         let third = launch older securedPort
         use _ = third.Real
@@ -290,48 +298,21 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         Expect.isFalse (third.Real.Log.Contains "cannot be used") "it reads every snapshot"
         do! withFeatures third (fun ports -> featuresGoOn ports "bertram")
         let! extended = contentOf third users
-
-        if isShared then
-            use other = new Program(tansu, home, 3)
-            let beside = launch other (Machine.freePort ())
-            use _ = beside.Real
-            do! upgradeBeside (releasedLevel, commit) third beside
-
-            if not raisesLevel then
-                stop third
-
-            stop beside
-        else
-            stop third
+        do! rollBeside "during-second" third
+        stop third
 
         let fourth = launch newer securedPort
         use _ = fourth.Real
         do! admin fourth.Real "cluster upgrade"
-
-        if isShared then
-            do! admin fourth.Real "topic delete during"
-
         do! expectContent "the upgrade keeps everything" extended fourth users
         do! secure fourth.Real "cora"
-
-        if isShared && raisesLevel then
-            do! fillCatalog fourth.Real "anna"
-
         let users = users @ [ "cora" ]
         let! upgraded = contentOf fourth users
         stop fourth
 
-        if raisesLevel then
-            let flags = [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; home.Engine ]
-            let! refused = older.Run(flags @ places)
-            expectTooOld refused.exitCode (refused.output + refused.error)
-
-        // A downgrade remains possible as long as the level is the same.
-        let last = launch (if raisesLevel then newer else older) securedPort
+        let last = launch older securedPort
         use _ = last.Real
         do! expectContent "the last start finds everything" upgraded last users
-        let! level = levelOf last
-        Expect.equal level (int64 FormatLevel.Highest) "the level is raised"
 
         if hasStandby then
             do! admin last.Real "standby switch --execute"
@@ -343,14 +324,35 @@ let private upgrade (releasedLevel: int, commit: string) (kind: string) =
         standby.Clear()
     }
 
-let private on (release: int * string) (kind: string) =
-    testCaseTask $"{kind}: {snd release} shares the store until the level exceeds its own" (fun () ->
-        upgrade release kind)
+let private on (level: int) (kind: string) =
+    testCaseTask $"{kind}: an upgrade from the last release at level {level}, and back, loses nothing" (fun () ->
+        upgrade level kind)
+
+let private rejection =
+    testCaseTask "a start beside a broker of 0.1.0 fails, and succeeds once that has crashed" (fun () ->
+        task {
+            let! home = fresh "postgres"
+            use older = new Program(releasedProgram releases.Head, home, 1)
+            use newer = new Program(tansu, home, 1)
+            use first = older.Start []
+            do! admin first "topic create before"
+
+            let! refused =
+                newer.Run [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; home.Engine ]
+
+            Expect.equal refused.exitCode 1 refused.output
+            Expect.stringContains (refused.output + refused.error) $"broker 1 at 127.0.0.1:{older.Port}" "the broker"
+            do! admin first "topic create after"
+            first.Kill()
+            use second = newer.Start []
+            do! admin second "topic describe after"
+            home.Clear()
+        })
 
 let private sharing =
     testCaseTask "the last release and today's program ask each other as holders of share partitions" (fun () ->
         task {
-            let released = releasedProgram (snd (List.last releases))
+            let released = releasedProgram (List.last releases)
             let! home = fresh "postgres"
             use older = new Program(released, home, 1)
             use newer = new Program(tansu, home, 1)
@@ -365,10 +367,10 @@ let private sharing =
             home.Clear()
         })
 
-let private pairing (commit: string) =
-    testCaseTask $"a pair of {commit} runs under both versions, and upgrades without a full copy" (fun () ->
+let private pairing =
+    testCaseTask "a pair runs under both versions, and upgrades without a full copy" (fun () ->
         task {
-            let released = releasedProgram commit
+            let released = releasedProgram (List.last releases)
             use scratch = new Scratch()
             use mock = new Stores.S3Mock.S3Mock(Stores.S3Mock.ordinary)
             let variables = Map.toList (Stores.S3Server.environment (mock.Endpoint 0))
@@ -407,32 +409,26 @@ let private pairing (commit: string) =
             do! produce older "beside its successor"
             older.Terminate() |> ignore
             do! produce newer "alone"
-            do! admin newer "cluster upgrade"
-            do! produce newer "after the upgrade"
             Expect.isFalse (isCopied "before the upgrade") $"no second copy:\n{older.Log}\n{newer.Log}"
 
             newer.Terminate() |> ignore
             let! promoted = run scratch.Path variables [ "promote"; "s3://test/b"; "--yes" ]
             Expect.equal promoted.exitCode 0 promoted.error
             use last = start tansu
-            Expect.hasLength (EndToEnd.Clients.readAll last.Bootstrap "t" 0) 5 "the standby has every record"
+            Expect.hasLength (EndToEnd.Clients.readAll last.Bootstrap "t" 0) 4 "the standby has every record"
         })
 
 let tests =
     testList "upgrading" [
         sharing
+        pairing
+        // The first release takes minutes to build.
+        Tier.release rejection
 
-        for level, commit as release in releases do
-            // Each release takes minutes to build, and as long on each store.
-            let ifLast tier =
-                if release = List.last releases then tier else Tier.release
-
-            on release "file" |> ifLast Tier.all
-            on release "s3" |> ifLast Tier.all
-            // The last release keeps its data objects on S3 here.
-            on release "postgres" |> ifLast Tier.ci
-
-            if level >= StandbyRules.Level then
-                pairing commit |> ifLast Tier.all
+        for level in [ FormatLevel.Lowest; FormatLevel.Highest ] do
+            on level "file"
+            on level "s3"
+            // At the highest level, the data objects are on S3 here.
+            on level "postgres" |> if level = FormatLevel.Highest then Tier.ci else id
     ]
     |> Tier.all

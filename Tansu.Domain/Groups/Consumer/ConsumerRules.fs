@@ -5,10 +5,6 @@ open System.Collections.Generic
 /// Decides the commands of a consumer group (KIP-848).
 [<RequireQualifiedAccess>]
 module ConsumerRules =
-    /// The refusal of consumer groups at a format level; none if the level has them.
-    let levelProblem (level: int) =
-        FormatLevel.require 2 "group.protocol=consumer" level
-
     /// The regular expression that a member has after a heartbeat; empty for none.
     let regexOf (memberId: string) (regex: string | null) (group: Group) : string =
         defaultArg (Option.ofObj regex) (ConsumerState.memberOf memberId group).Subscription.Regex
@@ -262,8 +258,7 @@ module ConsumerRules =
     /// Checks a heartbeat. Returns the group to go on with, which is upgraded if it was classic.
     let private admit (context: GroupContext) (beat: ConsumerHeartbeat) (group: Group) : Result<GroupChange, Refusal> =
         let problem =
-            levelProblem context.Level
-            |> ValueOption.orElseWith (fun () -> requestProblem beat)
+            requestProblem beat
             |> ValueOption.orElseWith (fun () ->
                 if group.Kind.IsConsumers || (Group.isClassic group && beat.Epoch = 0) then
                     memberProblem context.Settings beat group
@@ -295,7 +290,6 @@ module ConsumerRules =
     let internal restingContext (settings: GroupSettings) (nowMs: int64) : GroupContext = {
         Settings = settings
         NowMs = nowMs
-        Level = FormatLevel.Highest
         IsDeleted = fun _ -> false
     }
 

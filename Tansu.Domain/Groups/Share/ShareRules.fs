@@ -16,10 +16,6 @@ module ShareRules =
     /// The refusal for a group of another kind.
     let otherKind = WrongGroupType "The group is not a share group."
 
-    /// The refusal of share groups at a format level; none if it allows them.
-    let levelProblem (level: int) =
-        FormatLevel.require 2 "A share group" level
-
     let private refuse refusal =
         GroupChange.refused (GroupRefused refusal)
 
@@ -249,7 +245,7 @@ module ShareRules =
         | ValueSome _
         | ValueNone -> GroupChange.refused (ShareAnswered(ShareReply.Held false))
 
-    /// Stores the progress anew, as a restore does. Brokers of every format level then see no holder.
+    /// Stores the progress anew, as a restore does. All brokers then see no holder.
     let private vacate key holderId (group: Group) : Decision<GroupEvent, GroupReply> = {
         Events = [|
             match ShareState.partition key (ShareState.ofGroup group) with
@@ -284,14 +280,12 @@ module ShareRules =
     let decide (context: GroupContext) (group: Group) (command: ShareCommand) =
         let isNew = Group.isForgotten group
 
-        match levelProblem context.Level, command with
-        | ValueSome refusal, _ -> refuse refusal
+        match command with
         | _ when not isNew && not group.Kind.IsShare -> refuse otherKind
-        | _, ShareCommand.Heartbeat beat when isNew && beat.BeatEpoch <> 0 -> refuse GroupIdNotFound
-        | _, ShareCommand.Heartbeat beat -> heartbeat (maxSize context.Settings) context.IsDeleted beat group
-        | _, (ShareCommand.SetOffsets _ | ShareCommand.DropTopics _) when not group.Members.IsEmpty ->
-            refuse NonEmptyGroup
-        | _, ShareCommand.SetOffsets offsets ->
+        | ShareCommand.Heartbeat beat when isNew && beat.BeatEpoch <> 0 -> refuse GroupIdNotFound
+        | ShareCommand.Heartbeat beat -> heartbeat (maxSize context.Settings) context.IsDeleted beat group
+        | (ShareCommand.SetOffsets _ | ShareCommand.DropTopics _) when not group.Members.IsEmpty -> refuse NonEmptyGroup
+        | ShareCommand.SetOffsets offsets ->
             let kept =
                 offsets
                 |> Array.filter (fun one -> not (context.IsDeleted one.OffsetOf.TopicId))
@@ -300,10 +294,10 @@ module ShareRules =
             |> add (ShareEvent.OffsetsSet kept)
             |> GroupChange.decided GroupDone
         | _ when isNew -> refuse GroupIdNotFound
-        | _, ShareCommand.DropTopics topicIds -> dropTopics topicIds group
-        | _, ShareCommand.Take(key, _, _, _, _) when context.IsDeleted key.TopicId -> refuse UnknownTopicId
-        | _, ShareCommand.Take(key, holderId, nodeId, heardAtEntry, startOffset) ->
+        | ShareCommand.DropTopics topicIds -> dropTopics topicIds group
+        | ShareCommand.Take(key, _, _, _, _) when context.IsDeleted key.TopicId -> refuse UnknownTopicId
+        | ShareCommand.Take(key, holderId, nodeId, heardAtEntry, startOffset) ->
             take key holderId nodeId heardAtEntry startOffset group
-        | _, ShareCommand.Settle(key, holderId, heldSinceEntry, outcomes) ->
+        | ShareCommand.Settle(key, holderId, heldSinceEntry, outcomes) ->
             settle key holderId heldSinceEntry outcomes group
-        | _, ShareCommand.Vacate(key, holderId) -> vacate key holderId group
+        | ShareCommand.Vacate(key, holderId) -> vacate key holderId group

@@ -11,10 +11,6 @@ module StreamsRules =
     [<Literal>]
     let private MaxProfileBytes = 16_384L
 
-    /// The refusal of streams groups at a format level; none if the level has them.
-    let levelProblem (level: int) =
-        FormatLevel.require 2 "group.protocol=streams" level
-
     let private invalid reason = ValueSome(InvalidRequest reason)
 
     let private kindProblem (mayBeNew: bool) (group: Group) =
@@ -75,8 +71,7 @@ module StreamsRules =
         | _ -> ValueNone
 
     let private problemOf (context: GroupContext) (beat: StreamsHeartbeat) (group: Group) =
-        levelProblem context.Level
-        |> ValueOption.orElseWith (fun () -> ConsumerRules.requestProblem beat.Common)
+        ConsumerRules.requestProblem beat.Common
         |> ValueOption.orElseWith (fun () -> requestProblem beat group)
         |> ValueOption.orElseWith (fun () -> kindProblem (beat.Common.Epoch = 0) group)
         |> ValueOption.orElseWith (fun () -> ConsumerRules.memberProblem context.Settings beat.Common group)
@@ -344,12 +339,11 @@ module StreamsRules =
         | Some decision when decision.Events.Length = 0 -> GroupHeartbeat.Answered decision.Reply
         | _ -> GroupHeartbeat.Submits(AskStreams(StreamsCommand.Heartbeat request))
 
-    let private describe (context: GroupContext) memberId (epoch: int) (description: byte[]) (group: Group) =
+    let private describe memberId (epoch: int) (description: byte[]) (group: Group) =
         let streams = StreamsState.ofGroup group
 
         let problem =
-            levelProblem context.Level
-            |> ValueOption.orElseWith (fun () -> kindProblem false group)
+            kindProblem false group
             |> ValueOption.orElseWith (fun () -> GroupMember.problem memberId null group.Members)
 
         match problem with
@@ -370,7 +364,7 @@ module StreamsRules =
     let internal decide (context: GroupContext) (group: Group) (command: StreamsCommand) =
         match command with
         | StreamsCommand.Heartbeat beat -> heartbeat context (withKeys beat group) group
-        | StreamsCommand.Describe(memberId, epoch, description) -> describe context memberId epoch description group
+        | StreamsCommand.Describe(memberId, epoch, description) -> describe memberId epoch description group
         | StreamsCommand.EndWarmup(memberId, progressEntry) ->
             let one = StreamsState.memberOf memberId group
 

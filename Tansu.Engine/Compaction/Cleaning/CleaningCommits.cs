@@ -101,7 +101,7 @@ internal sealed class CleaningCommits(CompactionScope scope, Cleanups planned, C
                 return true;
             }
 
-            var writer = new PageWriter(scope.Reader.LogName, scope.State.Level, scope.Names.Next());
+            var writer = new PageWriter(scope.Reader.LogName, scope.Names.Next());
             writer.Drop(old);
             Chunk[] listed = [.. old[..first], .. made, .. old[end..]];
             IndexPage[] pages = listed.Length > 0 ? [writer.Add(listed)] : [];

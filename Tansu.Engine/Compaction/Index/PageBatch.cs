@@ -13,7 +13,7 @@ internal sealed class PageBatch(CompactionScope scope)
     private PageWriter? _writer;
 
     /// <summary>Makes the pages of the next request.</summary>
-    public PageWriter Writer => _writer ??= new PageWriter(scope.Reader.LogName, scope.State.Level, scope.Names.Next());
+    public PageWriter Writer => _writer ??= new PageWriter(scope.Reader.LogName, scope.Names.Next());
 
     /// <summary>Adds a request of <see cref="Writer"/>.</summary>
     public async Task AddAsync(ChunksToReplace request)

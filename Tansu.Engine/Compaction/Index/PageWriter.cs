@@ -10,9 +10,8 @@ namespace Tansu.Engine.Compaction;
 /// for several threads.
 /// </summary>
 /// <param name="logName">The shard's log.</param>
-/// <param name="level">The log's format level.</param>
 /// <param name="named">The object's name, and the time in it in milliseconds since 1970.</param>
-internal sealed class PageWriter(string logName, int level, (string Name, long NamedAtMs) named)
+internal sealed class PageWriter(string logName, (string Name, long NamedAtMs) named)
 {
     /// <summary>The range of times of an object whose name has no time: all of them.</summary>
     private static readonly (long, long) AnyTime = (0, long.MaxValue);
@@ -139,7 +138,6 @@ internal sealed class PageWriter(string logName, int level, (string Name, long N
         int depth,
         (long Oldest, long Newest)[] times)
     {
-        var hasTimes = level >= LedgerModule.Level;
         var page = new IndexPage(
             offsets.First,
             offsets.Last,
@@ -150,8 +148,8 @@ internal sealed class PageWriter(string logName, int level, (string Name, long N
             listed.Sum(static one => one.Bytes),
             listed.Max(static one => one.MaxTimestampMs),
             depth,
-            hasTimes ? times.Min(static one => one.Oldest) : 0,
-            hasTimes ? times.Max(static one => one.Newest) : 0);
+            times.Min(static one => one.Oldest),
+            times.Max(static one => one.Newest));
         Contents.Add(content);
         Length += content.Length;
         return page;

@@ -36,7 +36,7 @@ internal sealed class FileLinker(ILogFiles files)
     /// </returns>
     public async Task<long?> LinkAsync(CompactionScope scope, Cleanups cleanup)
     {
-        if (!files.CanLink || !scope.Options.LinksFiles || scope.State.Level < LinkPlan.Level)
+        if (!files.CanLink || !scope.Options.LinksFiles)
         {
             return null;
         }

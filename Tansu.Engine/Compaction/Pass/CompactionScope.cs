@@ -33,9 +33,6 @@ internal sealed class CompactionScope : IDisposable
     /// <summary>The most partitions that one command changes. Producers wait while a command is decided.</summary>
     public const int PartitionsAtOnce = 4096;
 
-    /// <summary>Below format level 3, settings are checked again if a command has waited for this long.</summary>
-    private const long FirstPatienceMs = 1000;
-
     /// <summary>A job has this many times <see cref="CompactorOptions.ParallelReads"/> for small reads.</summary>
     private const int SmallReadsPerRead = 4;
 
@@ -344,13 +341,12 @@ internal sealed class CompactionScope : IDisposable
     /// <exception cref="TimeoutException">The store does not answer in time.</exception>
     public async Task<ShardReply?> DestroyAsync(Func<ShardCommand?> allowed)
     {
-        // The patience grows, since the store may be slow and the writer's clock ahead.
-        for (var patienceMs = FirstPatienceMs; ; patienceMs = Math.Min(patienceMs * 4, long.MaxValue / 8))
+        while (true)
         {
-            var (epoch, untilMs) = (State.RetentionEpoch, Replica.NowMs + patienceMs);
+            var epoch = State.RetentionEpoch;
             await Options.CatchUpSettingsAsync();
             var reply = allowed() is { } command
-                ? await SubmitAsync(ShardCommand.NewDestroy(epoch, untilMs, command))
+                ? await SubmitAsync(ShardCommand.NewDestroy(epoch, long.MaxValue, command))
                 : null;
             if (reply is not { IsPlanOutdated: true })
             {

@@ -50,7 +50,7 @@ internal sealed class HoldStore(IBlobStore blobs)
 
     public Task PutAsync(Hold hold, CancellationToken cancellationToken) => PutAsync(
         NameOf(hold.HoldId),
-        CompactionCodec.WithChecksum(HistoryRules.Level, new HoldObject
+        CompactionCodec.WithChecksum(new HoldObject
         {
             IsFork = hold.IsOfFork,
             Place = hold.HeldFor,

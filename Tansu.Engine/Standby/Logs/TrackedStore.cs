@@ -117,10 +117,7 @@ internal sealed class TrackedStore
 
         if (Catalog.Latest.State.HasSchemaLog)
         {
-            Schemas ??= new(await _past.SchemasAsync(cancellationToken, () => Catalog.Latest.State.Level))
-            {
-                Place = SchemasPlace,
-            };
+            Schemas ??= new(await _past.SchemasAsync(cancellationToken)) { Place = SchemasPlace };
         }
     }
 

@@ -133,7 +133,7 @@ internal static class ArchiveCodec
         where T : IStoredMessage<T>
     {
         using var writer = new KafkaWriter();
-        EventFrame.WriteVersioned(writer, ArchiveRules.Level, message);
+        EventFrame.WriteVersioned(writer, message);
         return writer.ToArray();
     }
 

@@ -13,7 +13,8 @@ internal static class RowCodec
     private const int PartitionAt = TopicAt + 16;
     private const int ProducerKeyBytes = PartitionAt + sizeof(int);
 
-    private static readonly short Version = EventFrame.VersionAt<ShardSnapshot>(ArchiveRules.Level);
+    /// <summary>Rows name no version, so they keep that of level 4.</summary>
+    private static readonly short Version = LevelMark.VersionAt<ShardSnapshot>(4);
 
     public static ArchiveKind KindOf(ArchiveRow row) =>
         row.IsOfProducer ? ArchiveKind.Producers : row.IsOfGroup ? ArchiveKind.Groups : ArchiveKind.Transactions;

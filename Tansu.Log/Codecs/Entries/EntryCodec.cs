@@ -40,51 +40,40 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     /// <summary>Equal strings of a longer head are read as one, since it may list the topics of many members.</summary>
     private const int LargeHeadBytes = 1024 * 1024;
 
-    /// <summary>
-    /// Encodes a head at the level of the state after its events. So older brokers cannot read the entry that raises
-    /// the level, and never append after it.
-    /// </summary>
+    /// <summary>Encodes a head. Brokers that cannot read its format level never append after it.</summary>
     public ReadOnlyMemory<byte> EncodeEntry(
-        CommitId commitId,
-        CommitId previous,
-        long timeMs,
-        List<TEvent> events,
-        TState after,
-        string? linkAddress = null)
+        CommitId commitId, CommitId previous, long timeMs, List<TEvent> events, string? linkAddress = null)
     {
-        var level = codec.LevelOf(after);
-        using var writer = Begin(level, commitId, previous, timeMs, events.Count, linkAddress);
+        using var writer = Begin(commitId, previous, timeMs, events.Count, linkAddress);
         foreach (var happened in events)
         {
-            codec.WriteEvent(writer, level, happened);
+            codec.WriteEvent(writer, happened);
         }
 
-        return HeadChecksum.Seal(writer, level);
+        return HeadChecksum.Seal(writer);
     }
 
     /// <summary>Encodes a head that replaces the log's whole state.</summary>
     public ReadOnlyMemory<byte> EncodeRestored(CommitId commitId, CommitId previous, long timeMs, TState state)
     {
-        var level = codec.LevelOf(state);
-        using var writer = Begin(level, commitId, previous, timeMs, eventCount: 1, linkAddress: null);
-        EventFrame.WriteRestored(writer, level, EncodeState(state));
-        return HeadChecksum.Seal(writer, level);
+        using var writer = Begin(commitId, previous, timeMs, eventCount: 1, linkAddress: null);
+        EventFrame.WriteRestored(writer, EncodeState(state));
+        return HeadChecksum.Seal(writer);
     }
 
     /// <summary>Encodes a head with a note, and then events. Without a list, the head replaces the state.</summary>
     public ReadOnlyMemory<byte> EncodeNoted(
         CommitId commitId, CommitId previous, long timeMs, StandbyNote note, List<TEvent>? events, TState after)
     {
-        var level = Math.Max(StandbyRules.Level, codec.LevelOf(after));
-        using var writer = Begin(level, commitId, previous, timeMs, 1 + (events?.Count ?? 1), linkAddress: null);
-        EventFrame.WriteNote(writer, level, note.ToStored());
-        events?.ForEach(happened => codec.WriteEvent(writer, level, happened));
+        using var writer = Begin(commitId, previous, timeMs, 1 + (events?.Count ?? 1), linkAddress: null);
+        EventFrame.WriteNote(writer, note.ToStored());
+        events?.ForEach(happened => codec.WriteEvent(writer, happened));
         if (events is null)
         {
-            EventFrame.WriteRestored(writer, level, EncodeState(after));
+            EventFrame.WriteRestored(writer, EncodeState(after));
         }
 
-        return HeadChecksum.Seal(writer, level);
+        return HeadChecksum.Seal(writer);
     }
 
     /// <summary>Encodes a state. Equal states give equal bytes.</summary>
@@ -153,15 +142,13 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     public KafkaWriter EncodeSnapshot(Published<TState> published)
     {
         var writer = new KafkaWriter();
-        var level = codec.LevelOf(published.State);
-        var hasLineage = level >= StandbyRules.Level && !published.Lineage.Timelines.IsEmpty;
-        LevelMark.WriteHeader(writer, level, new SnapshotHeader
+        LevelMark.WriteHeader(writer, new SnapshotHeader
         {
             EntryNumber = published.EntryNumber,
             TimeMs = published.TimeMs,
             WriterNonce = published.CommitId.WriterNonce,
             CommitNumber = published.CommitId.CommitNumber,
-            Lineage = hasLineage ? LineageCodec.Encode(published.Lineage) : [],
+            Lineage = published.Lineage.Timelines.IsEmpty ? [] : LineageCodec.Encode(published.Lineage),
         });
         codec.WriteState(writer, published.State);
         return writer;
@@ -190,7 +177,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
     }
 
     private static KafkaWriter Begin(
-        int level, CommitId commitId, CommitId previous, long timeMs, int eventCount, string? linkAddress)
+        CommitId commitId, CommitId previous, long timeMs, int eventCount, string? linkAddress)
     {
         var writer = new KafkaWriter();
         var header = new EntryHeader
@@ -203,7 +190,7 @@ internal sealed class EntryCodec<TState, TEvent>(ILogCodec<TState, TEvent> codec
             PreviousCommitNumber = previous.CommitNumber,
             LinkAddress = linkAddress,
         };
-        LevelMark.WriteHeader(writer, level, header);
+        LevelMark.WriteHeader(writer, header);
         return writer;
     }
 

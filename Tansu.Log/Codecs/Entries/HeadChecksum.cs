@@ -11,14 +11,9 @@ namespace Tansu.Log;
 /// </summary>
 internal static class HeadChecksum
 {
-    /// <summary>Returns the head that a writer holds, with its checksum if the level has one.</summary>
-    public static byte[] Seal(KafkaWriter writer, int level)
+    /// <summary>Returns the head that a writer holds, with its checksum.</summary>
+    public static byte[] Seal(KafkaWriter writer)
     {
-        if (level == FormatLevel.Lowest)
-        {
-            return writer.ToArray();
-        }
-
         writer.WriteUInt32(0);
         var head = writer.ToArray();
         BinaryPrimitives.WriteUInt32BigEndian(head.AsSpan(^4), Crc32C.Compute(head.AsSpan(..^4)));

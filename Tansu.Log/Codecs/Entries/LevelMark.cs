@@ -13,21 +13,26 @@ internal static class LevelMark
 {
     private const int MaxVersionLength = 20;
 
-    public static void Write(KafkaWriter writer, int level)
-    {
-        writer.WriteInt16((short)level);
-        if (level > FormatLevel.Lowest)
-        {
-            writer.WriteString(FormatLevel.firstVersion(level), compact: true);
-        }
-    }
-
-    /// <summary>Writes the mark, and then a header in the version of that level.</summary>
-    public static void WriteHeader<T>(KafkaWriter writer, int level, T header)
+    /// <summary>Writes the mark of the highest level, and then a header.</summary>
+    public static void WriteHeader<T>(KafkaWriter writer, T header)
         where T : IStoredMessage<T>
     {
-        Write(writer, level);
-        header.Write(writer, EventFrame.VersionAt<T>(level));
+        writer.WriteInt16(FormatLevel.Highest);
+        writer.WriteString(FormatLevel.firstVersion(FormatLevel.Highest), compact: true);
+        header.Write(writer, T.HighestVersion);
+    }
+
+    /// <summary>The version of a message at a format level that has it.</summary>
+    public static short VersionAt<T>(int level)
+        where T : IStoredMessage<T>
+    {
+        var version = T.HighestVersion;
+        while (T.FormatLevels[version] > level)
+        {
+            version--;
+        }
+
+        return version;
     }
 
     /// <summary>Reads the mark, and returns the header after it.</summary>
@@ -35,7 +40,7 @@ internal static class LevelMark
     public static T ReadHeader<T>(ref KafkaReader reader)
         where T : IStoredMessage<T>
     {
-        var version = EventFrame.VersionAt<T>(Read(ref reader));
+        var version = VersionAt<T>(Read(ref reader));
         return T.Read(ref reader, version);
     }
 

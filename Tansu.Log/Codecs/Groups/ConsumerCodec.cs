@@ -8,12 +8,12 @@ namespace Tansu.Log;
 /// <summary>Encodes the events and the state of consumer groups (KIP-848).</summary>
 internal static class ConsumerCodec
 {
-    public static void WriteEvent(KafkaWriter writer, int level, string groupId, ConsumerEvent value)
+    public static void WriteEvent(KafkaWriter writer, string groupId, ConsumerEvent value)
     {
         switch (value)
         {
             case ConsumerEvent.Subscribed one:
-                EventFrame.Write(writer, level, (sbyte)GroupCodec.EventType.ConsumerSubscribed, new ConsumerSubscribedEvent
+                EventFrame.Write(writer, (sbyte)GroupCodec.EventType.ConsumerSubscribed, new ConsumerSubscribedEvent
                 {
                     GroupId = groupId,
                     MemberId = one.memberId,
@@ -26,7 +26,7 @@ internal static class ConsumerCodec
                 });
                 break;
             case ConsumerEvent.Progressed one:
-                EventFrame.Write(writer, level, (sbyte)GroupCodec.EventType.ConsumerProgressed, new ConsumerProgressedEvent
+                EventFrame.Write(writer, (sbyte)GroupCodec.EventType.ConsumerProgressed, new ConsumerProgressedEvent
                 {
                     GroupId = groupId,
                     MemberId = one.memberId,
@@ -38,7 +38,7 @@ internal static class ConsumerCodec
                 });
                 break;
             case ConsumerEvent.TopicsFound found:
-                EventFrame.Write(writer, level, (sbyte)GroupCodec.EventType.ConsumerTopicsFound, new ConsumerTopicsFoundEvent
+                EventFrame.Write(writer, (sbyte)GroupCodec.EventType.ConsumerTopicsFound, new ConsumerTopicsFoundEvent
                 {
                     GroupId = groupId,
                     Topics = Array.ConvertAll(found.topics, static topic => new ConsumerTopicsFoundEvent.Topic
@@ -51,7 +51,7 @@ internal static class ConsumerCodec
                 break;
             default:
                 var assigned = (ConsumerEvent.TargetsAssigned)value;
-                EventFrame.Write(writer, level, (sbyte)GroupCodec.EventType.ConsumerTargetsAssigned, new ConsumerTargetsAssignedEvent
+                EventFrame.Write(writer, (sbyte)GroupCodec.EventType.ConsumerTargetsAssigned, new ConsumerTargetsAssignedEvent
                 {
                     GroupId = groupId,
                     Epoch = assigned.epoch,
@@ -101,7 +101,7 @@ internal static class ConsumerCodec
             ],
             Members = [.. group.Members.Select(static one => ToStored(one.Key, one.Value))],
         };
-        return KafkaWriter.Encode(writer => EventFrame.WriteVersioned(writer, FormatLevel.Highest, stored));
+        return KafkaWriter.Encode(writer => EventFrame.WriteVersioned(writer, stored));
     }
 
     /// <exception cref="KafkaFormatException">The bytes are damaged.</exception>

@@ -35,18 +35,18 @@ internal static class GroupCodec
     /// <summary>Whether an event is about a group. Numbers above 127 are negative here.</summary>
     public static bool Has(sbyte type) => type is < TransactionCodec.FirstType or >= (sbyte)EventType.MemberAdmitted;
 
-    public static void WriteEvent(KafkaWriter writer, int level, string groupId, GroupEvent value)
+    public static void WriteEvent(KafkaWriter writer, string groupId, GroupEvent value)
     {
         switch (value)
         {
             case GroupEvent.MemberJoined joined:
-                Write(writer, level, EventType.MemberJoined, ToStored(groupId, joined));
+                Write(writer, EventType.MemberJoined, ToStored(groupId, joined));
                 break;
             case GroupEvent.RebalanceStarted started:
-                Write(writer, level, EventType.RebalanceStarted, new GroupRebalanceStartedEvent { GroupId = groupId, IsInitial = started.isInitial });
+                Write(writer, EventType.RebalanceStarted, new GroupRebalanceStartedEvent { GroupId = groupId, IsInitial = started.isInitial });
                 break;
             case GroupEvent.GenerationStarted started:
-                Write(writer, level, EventType.GenerationStarted, new GroupGenerationStartedEvent
+                Write(writer, EventType.GenerationStarted, new GroupGenerationStartedEvent
                 {
                     GroupId = groupId,
                     Generation = started.generation,
@@ -56,7 +56,7 @@ internal static class GroupCodec
                 });
                 break;
             case GroupEvent.MembersAssigned assigned:
-                Write(writer, level, EventType.MembersAssigned, new GroupMembersAssignedEvent
+                Write(writer, EventType.MembersAssigned, new GroupMembersAssignedEvent
                 {
                     GroupId = groupId,
                     Assignments = Array.ConvertAll(
@@ -65,16 +65,16 @@ internal static class GroupCodec
                 });
                 break;
             case GroupEvent.MembersRemoved removed:
-                Write(writer, level, EventType.MembersRemoved, new GroupMembersRemovedEvent { GroupId = groupId, MemberIds = removed.memberIds });
+                Write(writer, EventType.MembersRemoved, new GroupMembersRemovedEvent { GroupId = groupId, MemberIds = removed.memberIds });
                 break;
             case GroupEvent.MembersSeen seen:
-                Write(writer, level, EventType.MembersSeen, new GroupMembersSeenEvent { GroupId = groupId, MemberIds = seen.memberIds });
+                Write(writer, EventType.MembersSeen, new GroupMembersSeenEvent { GroupId = groupId, MemberIds = seen.memberIds });
                 break;
             case GroupEvent.OffsetsCommitted committed:
-                Write(writer, level, EventType.OffsetsCommitted, ToStored(groupId, committed));
+                Write(writer, EventType.OffsetsCommitted, ToStored(groupId, committed));
                 break;
             case GroupEvent.OffsetsDeleted deleted:
-                Write(writer, level, EventType.OffsetsDeleted, new OffsetsDeletedEvent
+                Write(writer, EventType.OffsetsDeleted, new OffsetsDeletedEvent
                 {
                     GroupId = groupId,
                     Partitions = Array.ConvertAll(deleted.partitions, static partition => new OffsetsDeletedEvent.DeletedOffset
@@ -85,31 +85,31 @@ internal static class GroupCodec
                 });
                 break;
             case GroupEvent.OffsetRetentionSet retained:
-                Write(writer, level, EventType.OffsetRetentionSet, ToStored(groupId, retained));
+                Write(writer, EventType.OffsetRetentionSet, ToStored(groupId, retained));
                 break;
             case GroupEvent.ConsumersChanged changed:
-                ConsumerCodec.WriteEvent(writer, level, groupId, changed.consumers);
+                ConsumerCodec.WriteEvent(writer, groupId, changed.consumers);
                 break;
             case GroupEvent.MemberAdmitted admitted:
-                Write(writer, level, EventType.MemberAdmitted, ToStored(groupId, admitted.admitted));
+                Write(writer, EventType.MemberAdmitted, ToStored(groupId, admitted.admitted));
                 break;
             case GroupEvent.EpochRaised raised:
-                Write(writer, level, EventType.EpochRaised, new GroupEpochRaisedEvent { GroupId = groupId, Epoch = raised.epoch });
+                Write(writer, EventType.EpochRaised, new GroupEpochRaisedEvent { GroupId = groupId, Epoch = raised.epoch });
                 break;
             case GroupEvent.MembersDeparted departed:
-                Write(writer, level, EventType.MembersDeparted, new GroupMembersDepartedEvent { GroupId = groupId, MemberIds = departed.memberIds });
+                Write(writer, EventType.MembersDeparted, new GroupMembersDepartedEvent { GroupId = groupId, MemberIds = departed.memberIds });
                 break;
             case GroupEvent.StreamsChanged streams:
-                StreamsCodec.WriteEvent(writer, level, groupId, streams.streams);
+                StreamsCodec.WriteEvent(writer, groupId, streams.streams);
                 break;
             case GroupEvent.ShareChanged share:
-                ShareCodec.WriteEvent(writer, level, groupId, share.change);
+                ShareCodec.WriteEvent(writer, groupId, share.change);
                 break;
             case { IsGroupDeleted: true }:
-                Write(writer, level, EventType.GroupDeleted, new GroupDeletedEvent { GroupId = groupId });
+                Write(writer, EventType.GroupDeleted, new GroupDeletedEvent { GroupId = groupId });
                 break;
             default:
-                TransactionCodec.WriteGroupEvent(writer, level, groupId, value);
+                TransactionCodec.WriteGroupEvent(writer, groupId, value);
                 break;
         }
     }
@@ -176,8 +176,8 @@ internal static class GroupCodec
         }
     }
 
-    private static void Write<T>(KafkaWriter writer, int level, EventType type, T message)
-        where T : IStoredMessage<T> => EventFrame.Write(writer, level, (sbyte)type, message);
+    private static void Write<T>(KafkaWriter writer, EventType type, T message)
+        where T : IStoredMessage<T> => EventFrame.Write(writer, (sbyte)type, message);
 
     private static GroupMemberJoinedEvent ToStored(string groupId, GroupEvent.MemberJoined joined) => new()
     {

@@ -23,7 +23,7 @@ internal static class ShareCodec
     /// <summary>Whether an event's first byte is that of a share group's event.</summary>
     public static bool Has(sbyte type) => (EventType)type is >= EventType.Subscribed and <= EventType.TopicsDropped;
 
-    public static void WriteEvent(KafkaWriter writer, int level, string groupId, ShareEvent value)
+    public static void WriteEvent(KafkaWriter writer, string groupId, ShareEvent value)
     {
         switch (value)
         {
@@ -100,7 +100,7 @@ internal static class ShareCodec
         }
 
         void Write<T>(EventType type, T message)
-            where T : IStoredMessage<T> => EventFrame.Write(writer, level, (sbyte)type, message);
+            where T : IStoredMessage<T> => EventFrame.Write(writer, (sbyte)type, message);
     }
 
     /// <summary>Reads an event whose type <see cref="Has"/> knows.</summary>
@@ -145,7 +145,7 @@ internal static class ShareCodec
     public static ReadOnlyMemory<byte> Encode(ShareGroup share)
     {
         var stored = ToStored(share);
-        return KafkaWriter.Encode(writer => EventFrame.WriteVersioned(writer, FormatLevel.Highest, stored));
+        return KafkaWriter.Encode(writer => EventFrame.WriteVersioned(writer, stored));
     }
 
     /// <exception cref="KafkaFormatException">The version is unknown or the bytes are damaged.</exception>

@@ -22,7 +22,7 @@ internal static class StreamsCodec
     /// <summary>Whether an event's first byte is that of a streams group's event.</summary>
     public static bool Has(sbyte type) => (EventType)type is >= EventType.TopologySet and <= EventType.Described;
 
-    public static void WriteEvent(KafkaWriter writer, int level, string groupId, StreamsEvent value)
+    public static void WriteEvent(KafkaWriter writer, string groupId, StreamsEvent value)
     {
         switch (value)
         {
@@ -57,7 +57,7 @@ internal static class StreamsCodec
         }
 
         void Write<T>(EventType type, T message)
-            where T : IStoredMessage<T> => EventFrame.Write(writer, level, (sbyte)type, message);
+            where T : IStoredMessage<T> => EventFrame.Write(writer, (sbyte)type, message);
     }
 
     /// <summary>Reads an event whose type <see cref="Has"/> knows.</summary>
@@ -81,13 +81,13 @@ internal static class StreamsCodec
     public static byte[] WriteState(StreamsGroup group)
     {
         using var events = new KafkaWriter();
-        WriteEvent(events, FormatLevel.Highest, "", StreamsEvent.NewTopologySet(group.Topology));
-        WriteEvent(events, FormatLevel.Highest, "", StreamsEvent.NewMembersChanged(group.Members));
-        WriteEvent(events, FormatLevel.Highest, "", StreamsEvent.NewRunChanged(group.Run));
-        WriteEvent(events, FormatLevel.Highest, "", StreamsEvent.NewDescribed(group.Description));
+        WriteEvent(events, "", StreamsEvent.NewTopologySet(group.Topology));
+        WriteEvent(events, "", StreamsEvent.NewMembersChanged(group.Members));
+        WriteEvent(events, "", StreamsEvent.NewRunChanged(group.Run));
+        WriteEvent(events, "", StreamsEvent.NewDescribed(group.Description));
         using var writer = new KafkaWriter();
         var stored = new StreamsGroupSnapshot { Active = ConsumerCodec.WriteState(group.Active), Events = events.ToArray() };
-        EventFrame.WriteVersioned(writer, FormatLevel.Highest, stored);
+        EventFrame.WriteVersioned(writer, stored);
         return writer.ToArray();
     }
 

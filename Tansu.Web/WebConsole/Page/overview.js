@@ -114,7 +114,7 @@ function roles({ mergesShards, writesShards, writesCatalog }) {
     return texts.filter(Boolean).flatMap(text => [badge(text), ' ']);
 }
 
-function members({ brokers, clusterId, version, formatLevel, highestFormatLevel, upgradeBrings }) {
+function members({ brokers, clusterId, version, formatLevel }) {
     // Brokers behind one address are one node, and each gets a row.
     const rows = brokers.flatMap(node => (node.processes.length > 0 ? node.processes.map(one => ({ ...node, ...one })) : [node]));
     return card('Brokers',
@@ -127,10 +127,7 @@ function members({ brokers, clusterId, version, formatLevel, highestFormatLevel,
             '#Bytes out/s': [broker => broker.bytesOutPerSecond, bytes],
             '#Requests/s': [broker => broker.requestsPerSecond, number],
         }),
-        note(`Cluster ${clusterId} · Tansu ${version} · format level ${formatLevel}`),
-        formatLevel < highestFormatLevel && element('p', element('code', 'tansu cluster upgrade'),
-            ` raises the format level to ${highestFormatLevel}, which enables ${upgradeBrings.join('; ')}. Older `
-            + `brokers will then exit.`));
+        note(`Cluster ${clusterId} · Tansu ${version} · format level ${formatLevel}`));
 }
 
 export const overview = ({ session, live }) => [

@@ -37,7 +37,7 @@ type private Scene = {
 let private encode (bytes: byte array) =
     Base64Url.EncodeToString(ReadOnlySpan bytes)
 
-let private sceneTestWith (level: int) (hasDates: bool) name (body: Scene -> Task<unit>) =
+let private sceneTestWith (hasDates: bool) name (body: Scene -> Task<unit>) =
     testCaseTask name (fun () ->
         task {
             use mock = new S3Mock.S3Mock(S3Mock.ordinary)
@@ -76,7 +76,6 @@ let private sceneTestWith (level: int) (hasDates: bool) name (body: Scene -> Tas
                     ClusterOptions(
                         AdvertisedHost = "localhost",
                         AdvertisedPort = 9092,
-                        NewClusterLevel = level,
                         CommitInterval = Nullable TimeSpan.Zero,
                         TimeProvider = machine,
                         StoreClock = clock
@@ -120,8 +119,7 @@ let private sceneTestWith (level: int) (hasDates: bool) name (body: Scene -> Tas
                 }
         })
 
-let private sceneTest name body =
-    sceneTestWith Tansu.Domain.FormatLevel.Highest true name body
+let private sceneTest name body = sceneTestWith true name body
 
 let private sleep scene =
     scene.time.Ahead <- TimeSpan.FromHours 2.0
@@ -232,36 +230,28 @@ let tests =
                 do! expectProduce scene.sleeper (batchIn 30.0) ErrorCode.None
             })
 
-        for level in 1 .. Tansu.Domain.FormatLevel.Highest do
-            sceneTestWith
-                level
-                (level % 2 = 0)
-                $"no record is acknowledged for a deleted topic at level {level}"
-                (fun scene ->
-                    task {
-                        let! _ = deleteTopic scene.busy
-                        let! _ = scene.busy.Create("t", 1, [])
-                        sleep scene
-                        let shard = scene.busy.Broker.Cluster.Shards[0].Replica
+        for hasDates in [ true; false ] do
+            sceneTestWith hasDates $"no record is acknowledged for a deleted topic (dates: {hasDates})" (fun scene ->
+                task {
+                    let! _ = deleteTopic scene.busy
+                    let! _ = scene.busy.Create("t", 1, [])
+                    sleep scene
+                    let shard = scene.busy.Broker.Cluster.Shards[0].Replica
 
-                        let! _ =
-                            shard.SubmitAsync(
-                                Tansu.Domain.ShardCommand.ForgetExpired,
-                                Tansu.Log.Payload.None,
-                                patience
-                            )
+                    let! _ =
+                        shard.SubmitAsync(Tansu.Domain.ShardCommand.ForgetExpired, Tansu.Log.Payload.None, patience)
 
-                        Expect.isEmpty shard.Current.State.RemovedTopics "the shard has forgotten the topic"
-                        let! first = scene.sleeper.Produce("t", [ 0, batch 1 ])
+                    Expect.isEmpty shard.Current.State.RemovedTopics "the shard has forgotten the topic"
+                    let! first = scene.sleeper.Produce("t", [ 0, batch 1 ])
 
-                        if first.Head.ErrorCode <> ErrorCode.None then
-                            Expect.equal first.Head.ErrorCode ErrorCode.UnknownTopicOrPartition "a retriable error"
-                            do! expectProduce (scene.sleeper.Connect()) (batch 1) ErrorCode.None
+                    if first.Head.ErrorCode <> ErrorCode.None then
+                        Expect.equal first.Head.ErrorCode ErrorCode.UnknownTopicOrPartition "a retriable error"
+                        do! expectProduce (scene.sleeper.Connect()) (batch 1) ErrorCode.None
 
-                        do! shard.CatchUpAsync patience
-                        Expect.equal (scene.busy.Partition("t", 0).HighWatermark) 1L "the new topic has the record"
-                        Expect.equal shard.Current.State.Partitions.Count 1 "the old partition is gone"
-                    })
+                    do! shard.CatchUpAsync patience
+                    Expect.equal (scene.busy.Partition("t", 0).HighWatermark) 1L "the new topic has the record"
+                    Expect.equal shard.Current.State.Partitions.Count 1 "the old partition is gone"
+                })
 
         sceneTest "a revoked ACL applies to producers from the store's first response on" (fun scene ->
             task {

@@ -103,23 +103,23 @@ let private lateCoordinator =
         })
 
 let private refusals =
-    testCaseTask "adding needs level 2, stays within the limit, and can be repeated" (fun () ->
+    testCaseTask "adding stays within the limit, and can be repeated" (fun () ->
         task {
             let options =
                 ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092, NewClusterLevel = 1)
 
             use! desk = Desk.Open(options = options)
-            do! raiseTo desk 2 ErrorCode.UnsupportedVersion
-            let! _ = desk.Broker.Cluster.SubmitAsync(RaiseClusterLevel(2, false), patience)
             do! raiseTo desk 3 ErrorCode.None
             do! raiseTo desk 3 ErrorCode.None
             do! raiseTo desk 2 ErrorCode.InvalidUpdateVersion
             do! raiseTo desk 1025 ErrorCode.InvalidUpdateVersion
+            let! _ = desk.Create("t", 1, [])
+            let! _ = desk.Produce("t", [ 0, batch 1 ])
 
             Expect.equal
                 [ for shard in desk.Broker.Cluster.Shards -> shard.Replica.Current.State.Level ]
-                [ 1; 2; 2 ]
-                "added shards begin at level 2"
+                [ 4; 4; 2 ]
+                "a shard that is added to an old cluster rises with its first entry"
         })
 
 let private idleRequests =

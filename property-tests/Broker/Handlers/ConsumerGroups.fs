@@ -213,19 +213,6 @@ let private refusals = [
                 "removed"
         })
 
-    testCaseTask "format level 1 refuses them and names the way out" (fun () ->
-        task {
-            use! desk =
-                Desk.Open(
-                    options = ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092, NewClusterLevel = 1)
-                )
-
-            let! beat = askAt desk (consumerJoin "a")
-            let! described = describeAt desk
-            Expect.allEqual [ beat.ErrorCode; described.ErrorCode ] ErrorCode.UnsupportedVersion "as before"
-            Expect.stringContains beat.ErrorMessage "tansu cluster upgrade" "the way out"
-        })
-
     testCaseTask "a client gets and sees only topics that it may describe" (fun () ->
         task {
             use! desk = Desk.Open(acls = AclSettings(SuperUsers = Set.singleton "User:root"))

@@ -68,13 +68,12 @@ type private Place() =
                 })
 
 /// Starts a broker without a cache. Batches above 100 kB become data objects.
-let private startAt (level: int) (backlogBytes: int64) (first: Place) (data: Place option) =
+let private startWith (backlogBytes: int64) (first: Place) (data: Place option) =
     let options =
         ClusterOptions(
             AdvertisedHost = "localhost",
             AdvertisedPort = 9092,
             ClusterId = "same",
-            NewClusterLevel = level,
             CacheBytes = 0L,
             MaxEntryBytes = 100_000,
             DataStoreBacklogBytes = backlogBytes,
@@ -88,9 +87,9 @@ let private startAt (level: int) (backlogBytes: int64) (first: Place) (data: Pla
 
     Desk.Open(store = store, options = options)
 
-let private start = startAt FormatLevel.Highest Int64.MaxValue
+let private start = startWith Int64.MaxValue
 
-let private startWithSmallBacklog = startAt FormatLevel.Highest 50_000L
+let private startWithSmallBacklog = startWith 50_000L
 
 let private produce (desk: Desk) (bytes: int) =
     task {
@@ -279,7 +278,6 @@ let private refusals =
             do! expectRefused "belongs to cluster same" (fun () -> start (Place()) (Some foreign))
             do! expectRefused "holds the logs" (fun () -> start first (Some first))
             do! expectRefused "is the data store of" (fun () -> start data None)
-            do! expectRefused "tansu cluster upgrade" (fun () -> startAt 1 Int64.MaxValue (Place()) (Some empty))
             let! label = empty.Direct.FindClusterAsync none
             Expect.isNull label "a refused store stays empty"
 

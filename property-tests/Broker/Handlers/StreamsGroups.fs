@@ -489,19 +489,6 @@ let private alone = [
             Expect.stringContains response.ErrorMessage "--memory-limit" "the way out"
         })
 
-    testCaseTask "format level 1 refuses them and names the way out" (fun () ->
-        task {
-            use! desk =
-                Desk.Open(
-                    options = ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092, NewClusterLevel = 1)
-                )
-
-            let! response = send (simple "m") desk
-            let! described = describeAt desk
-            Expect.allEqual [ response.ErrorCode; described.ErrorCode ] ErrorCode.UnsupportedVersion "as before"
-            Expect.stringContains response.ErrorMessage "tansu cluster upgrade" "the way out"
-        })
-
     testCaseTask "a member needs Describe on all topics, and Create on internal ones" (fun () ->
         task {
             use! desk = Desk.Open(acls = AclSettings(SuperUsers = Set.singleton "User:root"))

@@ -16,7 +16,7 @@ let private lag = TimeSpan.FromMilliseconds 500.0
 let private batches = 50
 
 /// Opens a broker in a region of the mock. The settings of its store name Tigris.
-let private join (mock: S3Mock) level headers region =
+let private join (mock: S3Mock) headers region =
     task {
         let! store =
             S3Server.openFrom "https://fly.storage.tigris.dev" {
@@ -26,12 +26,7 @@ let private join (mock: S3Mock) level headers region =
             }
 
         let options =
-            ClusterOptions(
-                AdvertisedHost = "localhost",
-                AdvertisedPort = 9092 + region,
-                CommitInterval = TimeSpan.Zero,
-                NewClusterLevel = level
-            )
+            ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092 + region, CommitInterval = TimeSpan.Zero)
 
         return! Desk.Open(store = store, options = options)
     }
@@ -59,40 +54,44 @@ let private stored (desk: Desk) =
         return baseOffsets response.Responses[0].Partitions[0]
     }
 
-let private withTwoRegions name level headers (judge: int64 list -> int64 list -> unit) =
-    testCaseTask name (fun () ->
-        task {
-            use mock = new S3Mock({ ordinary with regions = 2; lag = lag })
-            let! first = join mock level "" 0
-            let! _ = first.Create("visits", 1, [])
-            do! (first :> IAsyncDisposable).DisposeAsync()
-            // Wait until both regions have the topic.
-            do! Task.Delay(2.0 * lag)
-            let! near = join mock level headers 0
-            let! far = join mock level headers 1
-            let! acknowledged = Task.WhenAll(produce near, produce far)
-            do! (near :> IAsyncDisposable).DisposeAsync()
-            do! (far :> IAsyncDisposable).DisposeAsync()
-            let! reader = join mock level "" 0
-            let! stored = stored reader
-            do! (reader :> IAsyncDisposable).DisposeAsync()
-            judge (acknowledged |> List.concat |> List.sort) stored
-        })
+/// Returns the acknowledged offsets, and the stored ones.
+/// A broker that meets a log which mixes two histories rejects it instead.
+let private inTwoRegions headers =
+    task {
+        use mock = new S3Mock({ ordinary with regions = 2; lag = lag })
+        let! first = join mock "" 0
+        let! _ = first.Create("visits", 1, [])
+        do! (first :> IAsyncDisposable).DisposeAsync()
+        // Wait until both regions have the topic.
+        do! Task.Delay(2.0 * lag)
+        let! near = join mock headers 0
+        let! far = join mock headers 1
+        let! acknowledged = Task.WhenAll(produce near, produce far)
+        do! (near :> IAsyncDisposable).DisposeAsync()
+        do! (far :> IAsyncDisposable).DisposeAsync()
+        let! reader = join mock "" 0
+        let! stored = stored reader
+        do! (reader :> IAsyncDisposable).DisposeAsync()
+        return acknowledged |> List.concat |> List.sort, stored
+    }
 
 let tests =
     testList "two regions" [
-        withTwoRegions
-            "no acknowledged record is lost on Tigris"
-            Tansu.Domain.FormatLevel.Highest
-            ""
-            (fun acknowledged stored ->
+        testCaseTask "no acknowledged record is lost on Tigris" (fun () ->
+            task {
+                let! acknowledged, stored = inTwoRegions ""
                 Expect.hasLength acknowledged (2 * batches) "all were acknowledged"
-                Expect.equal stored acknowledged "every record where it was acknowledged")
-        // Control: without Tigris' header for consistent requests, records must get lost. Otherwise the test above
-        // proves nothing. From level 4 on, the reader would reject the mixed log before it could count the records.
-        withTwoRegions
-            "some are when the leading region is not asked"
-            3
-            "X-Tigris-Consistent: false"
-            (fun acknowledged stored -> Expect.isLessThan stored.Length acknowledged.Length "records that are gone")
+                Expect.equal stored acknowledged "every record where it was acknowledged"
+            })
+
+        // Control: without Tigris' header for consistent requests, the log must break. Otherwise the test above proves
+        // nothing.
+        testCaseTask "some are when the leading region is not asked" (fun () ->
+            task {
+                try
+                    let! acknowledged, stored = inTwoRegions "X-Tigris-Consistent: false"
+                    Expect.isLessThan stored.Length acknowledged.Length "records that are gone"
+                with :? Tansu.Adapters.Stores.StoreException as mixed ->
+                    Expect.stringContains mixed.Message "histor" "the reason"
+            })
     ]

@@ -279,20 +279,18 @@ let private retention =
             let world = world |> later 10L |> submit ForgetExpired
             Expect.equal world.Events [ GroupDeleted ] "then the group"
 
-        testCase "is the client's own if its last commit has one, from format level 3"
+        testCase "is the client's own if its last commit has one"
         <| fun () ->
-            let retained level (timeMs: int64) =
-                { nothing with Shard = { nothing.Shard with Level = level } }
-                |> ask (CommitWithRetention(simpleCommit one, timeMs))
+            let retained (timeMs: int64) =
+                nothing |> ask (CommitWithRetention(simpleCommit one, timeMs))
 
             for world, lastsMs in
                 [
-                    retained 3 0L, 1000L
-                    retained 3 1500L, 2000L
-                    retained 3 (2L * retentionMs), 2L * retentionMs
-                    retained 3 System.Int64.MaxValue, 1000L * int64 System.Int32.MaxValue
-                    retained 3 1500L |> commits (simpleCommit one), retentionMs
-                    retained 2 1500L, retentionMs
+                    retained 0L, 1000L
+                    retained 1500L, 2000L
+                    retained (2L * retentionMs), 2L * retentionMs
+                    retained System.Int64.MaxValue, 1000L * int64 System.Int32.MaxValue
+                    retained 1500L |> commits (simpleCommit one), retentionMs
                 ] do
                 world |> later (lastsMs - 1L) |> submit ForgetExpired |> expectOnly GroupDone
                 Expect.equal (world |> later lastsMs |> submit ForgetExpired).Events [ GroupDeleted ] "expired"

@@ -66,8 +66,7 @@ let private chunks = [
     <| fun () ->
         let unassigned = timed AppendTime.Unassigned
 
-        let first =
-            place 10L "a" 0 unassigned { Shard.initial with Level = AppendTime.Level }
+        let first = place 10L "a" 0 unassigned Shard.initial
 
         for name, position, expected in [ "a", 100, 10L; "a", 101, 20L; "b", 100, 20L; null, 100, 20L ] do
             let after = Shard.partition key (place 20L name position unassigned first)

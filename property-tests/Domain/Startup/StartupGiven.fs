@@ -159,7 +159,7 @@ let all = [ allow; deny; password; topic; quota; retention ]
 let private newSecret () =
     Array.append (Guid.NewGuid().ToByteArray()) (Guid.NewGuid().ToByteArray())
 
-let unsecured = { Catalog.initial with Level = FormatLevel.Highest }
+let unsecured = Catalog.initial
 
 let secure state =
     submit broker (security (CreateDecoySecret(newSecret ()))) state

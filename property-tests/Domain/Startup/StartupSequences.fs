@@ -398,13 +398,15 @@ let tests =
                 (Some StartupVerdict.ApplyAndWarn)
                 "the verdict"
 
-        testCase "an Allow ACL that leaves the file is reported, and 0.5.0 sees no removal"
+        testCase "an Allow ACL that leaves the file is reported, and its removal is recorded"
         <| fun () ->
             let state = prepared allow |> start allow 1
             let settings = StartupSettings("--flag", true, state, state)
             Expect.equal (settings.LeftoverAcls []) [| aclOf "orders" PermissionType.Allow |] "without the entry"
             Expect.isEmpty (settings.LeftoverAcls [ allow.DecideOn settings state 1 ]) "with the entry"
-            Expect.isEmpty (settings.Record(broker, [], true)) "the records"
+            let after = start allow 0 state
+            Expect.isNonEmpty (StartupSettings("--flag", true, after, after).LeftoverAcls []) "at the next start"
+            Expect.isNonEmpty (settings.Record(broker, [], true)) "the removal"
 
         testCase "a user leaves with its setting, unless a command has set it or it came with the formatting"
         <| fun () ->

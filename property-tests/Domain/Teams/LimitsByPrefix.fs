@@ -106,9 +106,7 @@ let private partitions = [
     testCase "no limit stops the recovery of a deleted topic, or of the records that raced with it"
     <| fun () ->
         let before =
-            after
-                { Catalog.initial with Level = HistoryRules.Level }
-                (create [ topic "old" 4 [ "retention.ms", "-1" ] ])
+            after Catalog.initial (create [ topic "old" 4 [ "retention.ms", "-1" ] ])
 
         let old = before.TopicsByName["old"]
 

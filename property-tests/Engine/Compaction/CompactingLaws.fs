@@ -417,7 +417,7 @@ let private restored (bytes: byte[]) =
 
 let private stored (event: ShardEvent) =
     use writer = new KafkaWriter()
-    (ShardCodec() :> ILogCodec<ShardState, ShardEvent>).WriteEvent(writer, FormatLevel.Highest, event)
+    (ShardCodec() :> ILogCodec<ShardState, ShardEvent>).WriteEvent(writer, event)
 
     let mutable reader =
         KafkaReader(ReadOnlyMemory(writer.ToArray()), KafkaReader.DefaultMaxElements)

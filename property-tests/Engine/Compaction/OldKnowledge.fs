@@ -49,10 +49,10 @@ type private Way(snapshotEvery: int) =
     }
 
 /// Two brokers of a cluster. The sleeper does the work on the topic `t`, and the other one takes the changes.
-type private Pair(level: int, ?snapshotEvery: int) =
+type private Pair(?snapshotEvery: int) =
     let world = new World(false)
     let way, otherWay = Way(defaultArg snapshotEvery 1000), Way 1000
-    let sleeper = new Broker(world, "store", level = level, wrap = way.Wrap)
+    let sleeper = new Broker(world, "store", wrap = way.Wrap)
     let other = new Broker(world, "store", wrap = otherWay.Wrap)
 
     member _.Clock = world.Clock
@@ -174,9 +174,9 @@ let private cases = [
 
 /// Makes the change just before the sleeper's first append, then in a new cluster before its second one, and so on. The
 /// last append that is tried is the one that destroys.
-let private atEachAppend level (whileAsleep: Pair -> unit) (work: Pair -> unit) (case: Case) =
+let private atEachAppend (whileAsleep: Pair -> unit) (work: Pair -> unit) (case: Case) =
     let rec from appends =
-        use pair = new Pair(level)
+        use pair = new Pair()
         case.Prepare pair
         let whole = case.Observe pair
         let atChange = ref None
@@ -209,47 +209,32 @@ let private expectKeptOnlyBy (isKept: bool -> bool) =
 
 let private ofPasses = [
     for case in cases do
-        for level in [ 2; 3 ] do
-            testCase $"{case.Name}: a broker that wakes goes by the change at level {level}" (fun () ->
-                expectKeptOnlyBy (fun isChanged ->
-                    use pair = new Pair(level)
-                    case.Prepare pair
-                    let whole = case.Observe pair
+        testCase $"{case.Name}: a broker that wakes goes by the change" (fun () ->
+            expectKeptOnlyBy (fun isChanged ->
+                use pair = new Pair()
+                case.Prepare pair
+                let whole = case.Observe pair
 
-                    if isChanged then
-                        pair.Change case.Change
+                if isChanged then
+                    pair.Change case.Change
 
-                    pair.Pass()
-                    case.Observe pair = whole))
+                pair.Pass()
+                case.Observe pair = whole))
 
         testCase $"{case.Name}: the shard refuses a plan from before the change" (fun () ->
-            atEachAppend 3 ignore pass case)
+            atEachAppend ignore pass case)
 
     testCase "segment.ms: the shard refuses a plan from before the change" (fun () ->
         let prepare = aged (("segment.ms", string minute) :: compacting) [ 1; 1; 1 ]
-        atEachAppend 4 ignore pass (ofRecords "segment.ms" prepare (setting "segment.ms" (string day))))
+        atEachAppend ignore pass (ofRecords "segment.ms" prepare (setting "segment.ms" (string day))))
 
     for case in [ cases[0]; cases[4] ] do
         testCase $"{case.Name}: the shard refuses an erasure's plan from before the change" (fun () ->
-            atEachAppend 3 ignore erase case)
-
-    testCase "at level 2 a command that is decided again after a long time checks its settings again" (fun () ->
-        let withNeighbour (pair: Pair) =
-            aged expiring [ 1 ] pair
-
-            pair.Sleeper.Submit(CreatePartitions([| { Topic = "t"; Count = 4 } |], false))
-            |> ignore
-
-        // Partition 3 shares its shard with partition 0.
-        let longSleep (pair: Pair) =
-            pair.Clock.Pass minute
-            pair.Other.Produce(pair.Other.Topic "t", 3, 0uy, "v")
-
-        atEachAppend 2 longSleep pass { cases[0] with Prepare = withNeighbour })
+            atEachAppend ignore erase case)
 
     testCase "a tombstone gets no horizon by an old delete.retention.ms" (fun () ->
         expectKeptOnlyBy (fun isChanged ->
-            use pair = new Pair(3)
+            use pair = new Pair()
             aged ([ "delete.retention.ms", "0" ] @ compacting) [] pair
             pair.Produce(1, null)
             pair.Produce(2, "v")
@@ -270,7 +255,7 @@ let private ofPasses = [
             pair.Offsets = [ 0L; 1L ]))
 
     testCase "a change of one topic does not stop the retention of another" (fun () ->
-        use pair = new Pair(3)
+        use pair = new Pair()
         aged expiring [ 1 ] pair
         pair.Sleeper.Create("u", 3, expiring)
         pair.Sleeper.Produce(pair.Sleeper.Topic "u", 2, 0uy, "v")
@@ -285,7 +270,7 @@ let private ofPasses = [
 
     testCase "checkpoints and their entries stay for a history that has become longer" (fun () ->
         expectKeptOnlyBy (fun isChanged ->
-            use pair = new Pair(3, snapshotEvery = 4)
+            use pair = new Pair(snapshotEvery = 4)
             pair.Sleeper.KeepHistory(60L * minute)
             pair.Sleeper.Create("t", 1, [])
 
@@ -306,7 +291,7 @@ let private ofPasses = [
 
     testCase "an offset that another broker has committed again does not expire" (fun () ->
         expectKeptOnlyBy (fun isChanged ->
-            use pair = new Pair(3)
+            use pair = new Pair()
             pair.Sleeper.Create("t", 1, [])
             let key: TopicPartition = { TopicId = (pair.Sleeper.Topic "t").Id; Partition = 0 }
 
@@ -333,7 +318,7 @@ let private ofPasses = [
 
     testCase "a hold that is renewed after its listing stays" (fun () ->
         expectKeptOnlyBy (fun isChanged ->
-            use pair = new Pair(3)
+            use pair = new Pair()
             let holds, nowMs = HoldStore pair.Other.Store.Blobs, pair.Clock.NowMs
 
             let hold = {
@@ -367,7 +352,7 @@ let private epochs (broker: Broker) =
 
 let private ofChanges = [
     testCase "the repetition of a change that was cut short reaches all shards, also added ones" (fun () ->
-        use pair = new Pair(3)
+        use pair = new Pair()
         aged expiring [] pair
         pair.Sleeper.Submit(RaiseShardCount(4, false)) |> ignore
         let change = setting "retention.ms" "-1"
@@ -378,7 +363,7 @@ let private ofChanges = [
         Expect.equal (epochs pair.Sleeper) (List.replicate 4 pair.Clock.NowMs) "after the retry")
 
     testCase "a change that keeps no more, or is repeated, writes to no shard" (fun () ->
-        use pair = new Pair(3)
+        use pair = new Pair()
         aged expiring [] pair
         pair.Sleeper.Submit(setting "retention.ms" "-1") |> ignore
         let appends () = [ for index in 0..2 -> (pair.Way.Shard index).Appends ]
@@ -396,17 +381,8 @@ let private ofChanges = [
         finish (pair.Sleeper.Cluster.HousekeepAsync())
         Expect.equal (appends ()) before "the appends")
 
-    testCase "a change reaches the shards that an upgrade has not reached, and none at level 2" (fun () ->
-        use pair = new Pair(2)
-        aged expiring [] pair
-        pair.Sleeper.Submit(setting "retention.ms" (string day)) |> ignore
-        Expect.equal (epochs pair.Other) [ 0L; 0L; 0L ] "level 2"
-        pair.Sleeper.Submit(RaiseClusterLevel(3, false)) |> ignore
-        pair.Sleeper.Submit(setting "retention.ms" "-1") |> ignore
-        Expect.equal (epochs pair.Other, pair.Newest.Level) (List.replicate 3 pair.Clock.NowMs, 3) "level 3")
-
     testCase "a shard whose epoch the catalog has lost still applies retention, and hears of the next change" (fun () ->
-        use pair = new Pair(3)
+        use pair = new Pair()
         pair.Sleeper.Submit(pair.Shard, RaiseShardEpoch pair.Clock.NowMs) |> ignore
         aged expiring [ 1 ] pair
         pair.Pass()
@@ -444,7 +420,7 @@ let private ofTables = [
         ] do
         let withTable configs (change: CatalogCommand) (prepare: Pair -> MemoryLake.Lake -> unit -> bool) =
             expectKeptOnlyBy (fun isChanged ->
-                use pair = new Pair(3)
+                use pair = new Pair()
                 let lake = MemoryLake.Lake()
                 aged ([ "tansu.lake", format; "tansu.lake.commit.ms", "1000" ] @ configs) [ 1 ] pair
                 turn pair lake

@@ -33,7 +33,7 @@ let chunkLimits = {
 let shelving = { BranchedAtPages = 3; BranchPages = 3; FiledAtObjects = 3; PartRows = 6 }
 
 /// Shard without a cache, whose store counts its reads and listed objects.
-type private Scene(?level: int) =
+type private Scene() =
     // The date moves with each look, so that no test has to wait for garbage to age.
     let time = Calendar(DateTimeOffset.FromUnixTimeSeconds 1_790_000_000L, Ticks = true)
 
@@ -66,7 +66,7 @@ type private Scene(?level: int) =
         ShardReplica.OpenAsync(
             log,
             blobs,
-            ShardDecider(settings, defaultArg level FormatLevel.Highest),
+            ShardDecider settings,
             ShardCodec(),
             Tansu.Engine.ShardObserver(reader, Tansu.Engine.Reading.PartitionWaiters()),
             ReplicaOptions(TimeProvider = time),
@@ -349,19 +349,6 @@ let tests =
 
             Expect.isTrue (Seq.exists isGone [ 1..500 ]) "deleted"
             scene.Audit() |> ignore
-
-        testCase "format level 1 has neither branches nor a ledger, and gets both with its upgrade"
-        <| fun () ->
-            let scene = Scene 1
-            scene.Fill([ 0 ], 30)
-            Expect.equal (depthOf scene 0, scene.State.Ledger.Parts.Length) (0, 0) "at level 1"
-            scene.Submit(RaiseShardLevel 2)
-            scene.ExpectTidy()
-            Expect.isTrue (depthOf scene 0 > 0 && scene.State.Ledger.Parts.Length > 0) "at level 2"
-            deleteBefore scene 0 11L
-            scene.Erase()
-            Expect.isFalse (scene.Holds "<0/10>") "a deleted record in a page of level 1"
-            all 11L scene 0
 
         testCase "the counts stay true whatever is written and deleted, while compactors race"
         <| fun () ->

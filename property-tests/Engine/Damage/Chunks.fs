@@ -120,7 +120,7 @@ let tests =
                     offsets
                     |> List.mapi (fun index offsets -> chunkOf (Segment "s") offsets (2 * index * one))
 
-                let writer = PageWriter("shard-0", FormatLevel.Lowest, struct ("p", 0L))
+                let writer = PageWriter("shard-0", struct ("p", 0L))
                 let page = writer.Add(List.toArray chunks)
                 let bytes = writer.Contents[0]
                 let bytes = if hasChecksum then bytes else bytes[.. bytes.Length - 5]

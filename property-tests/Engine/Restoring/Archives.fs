@@ -131,7 +131,7 @@ let tests =
                 |> Seq.head
 
             let laterMs = world.Clock.NowMs + 30L * 86_400_000L
-            let copies = Restoration.shardsOfCopy 4 0L laterMs (Array.ofList (statesOf broker))
+            let copies = Restoration.shardsOfCopy 0L laterMs (Array.ofList (statesOf broker))
 
             let renewed =
                 copies |> Seq.collect _.Archive |> Seq.find (fun one -> one.Index = run.Index)

@@ -307,24 +307,6 @@ let private repaired = [
         Expect.equal (count world "out", count world "backup") (10, 10) "the entry counts")
 ]
 
-let private levels = [
-    testCase "a backup has its source's format level, and rises with it" (fun () ->
-        use world = new World(false)
-        use broker = new Broker(world, "source", level = 2)
-
-        let levelsOf name =
-            renew world false
-            world.Copy("backup", name, None, false) |> ignore
-            use copy = new Broker(world, name)
-            copy.Cluster.Catalog.Level, copy.Cluster.Shards[2].Replica.Current.State.Level
-
-        Expect.equal (levelsOf "first") (2, 2) "brokers of 0.2.0 can open it"
-
-        for level in 3 .. FormatLevel.Highest do
-            broker.Submit(RaiseClusterLevel(level, false)) |> ignore
-            Expect.equal (levelsOf $"level-{level}") (level, level) "after an upgrade")
-]
-
 let private foreign = [
     withBackup true "a restore and a broker leave a person's files alone" (fun world ->
         let segment =
@@ -390,4 +372,4 @@ let private foreign = [
         Expect.notEqual (File.ReadAllText key) first "another host gets a new key")
 ]
 
-let tests = testList "backups" (damaged @ older @ repaired @ levels @ foreign)
+let tests = testList "backups" (damaged @ older @ repaired @ foreign)

@@ -480,23 +480,6 @@ let private copying = [
 
         Expect.throwsT<TaskCanceledException> (fun () -> finish (plan hang interrupt.Token)) "the plan")
 
-    testCase "a cluster at format level 1 can be restored, and keeps no history" (fun () ->
-        use world = new World(false)
-        use broker = new Broker(world, "source", level = 1)
-        broker.Create("orders", 1, [])
-        broker.Produce(broker.Topic "orders", 0, 0uy, "old")
-
-        expectRefused<RestoreException> "tansu cluster upgrade" (fun () ->
-            world.Copy("source", "fork", None, true) |> ignore)
-
-        expectRefused<RestoreException> "tansu cluster upgrade" (fun () ->
-            broker.Restore("orders", "x", None) |> ignore)
-
-        world.Copy("source", "copy", None, false) |> ignore
-        Expect.isEmpty (listed broker.Store.Blobs "h") "no hold and no checkpoint"
-        use copy = new Broker(world, "copy")
-        Expect.equal (count copy "orders", copy.Cluster.Catalog.Level) (1, 2) "the copy")
-
     testCase "a stored URL has no password" (fun () ->
         let url =
             "postgres://anna:p%40ss@db:5432/tansu?sslmode=require&sslpassword=key&password=other"

@@ -46,10 +46,10 @@ let private produce (world: World) (broker: Broker) partition count =
         broker.Produce(broker.Topic "orders", partition, 0uy, "tea")
 
 /// Runs a test with a broker on `source`, which has 4 records in partition 0. The store `replica` has only 2.
-let private withLaggingReplica name (level: int) (body: World -> Broker -> unit) =
+let private withLaggingReplica name (body: World -> Broker -> unit) =
     testCase name (fun () ->
         use world = new World(false)
-        use source = new Broker(world, "source", level = level, timeline = 1L)
+        use source = new Broker(world, "source", timeline = 1L)
         source.Create("orders", 2, [])
         produce world source 0 2
         produce world source 1 1
@@ -71,64 +71,52 @@ let private lossOfTwo = [
 ]
 
 /// Writes three other records to the replica, and appends the last one to the source's different history.
-let private mixHistories (world: World) (level: int) =
-    use other = new Broker(world, "replica", level = level)
+let private mixHistories (world: World) =
+    use other = new Broker(world, "replica")
     produce world other 0 3
     replicate world "replica" "source"
 
 let private chain = [
-    for level in [ 3; 4 ] do
-        testCase
-            $"entries and snapshots of a cluster, its standby and its backup are chained at level 4 only: {level}"
-            (fun () ->
-                use world = new World(false)
-                use source = new Broker(world, "source", level = level)
-                source.Create("orders", 1, [])
+    testCase "entries and snapshots of a cluster, its standby and its backup are chained" (fun () ->
+        use world = new World(false)
+        use source = new Broker(world, "source")
+        source.Create("orders", 1, [])
 
-                for round in 1..2 do
-                    produce world source 0 5
+        for round in 1..2 do
+            produce world source 0 5
 
-                    let schema =
-                        SchemaRequest("AVRO", $$"""{"type":"fixed","name":"F","size":{{round}}}""", [||])
+            let schema =
+                SchemaRequest("AVRO", $$"""{"type":"fixed","name":"F","size":{{round}}}""", [||])
 
-                    wait (source.Cluster.Schemas.Registrar.RegisterAsync($"s{round}", schema))
-                    |> ignore
+            wait (source.Cluster.Schemas.Registrar.RegisterAsync($"s{round}", schema))
+            |> ignore
 
-                    Standbys.follow world source
-                    world.Copy("source", "backup", None, false) |> ignore
+            Standbys.follow world source
+            world.Copy("source", "backup", None, false) |> ignore
 
-                for store, name in List.allPairs [ "source"; "standby"; "backup" ] [ "catalog"; "shard-0"; "schemas" ] do
-                    let entries = entriesOf (logOf world store name)
+        for store, name in List.allPairs [ "source"; "standby"; "backup" ] [ "catalog"; "shard-0"; "schemas" ] do
+            let entries = entriesOf (logOf world store name)
 
-                    Expect.equal
-                        ((List.last entries).PreviousId <> CommitId())
-                        (level = 4)
-                        $"a link in {name} of {store}"
+            Expect.notEqual (List.last entries).PreviousId (CommitId()) $"a link in {name} of {store}"
 
-                    for before, entry in List.pairwise entries do
-                        Expect.equal
-                            entry.PreviousId
-                            (if level = 4 then before.Id else CommitId())
-                            $"{name} of {store}"
+            for before, entry in List.pairwise entries do
+                Expect.equal entry.PreviousId before.Id $"{name} of {store}"
 
-                let log = logOf world "source" "shard-0"
-                let snapshot = wait (log.LoadSnapshotAsync(Int64.MaxValue, none).AsTask())
-                let last = entriesOf log |> List.find (fun entry -> entry.Number = snapshot.Number)
-                let codec = EntryCodec<ShardState, ShardEvent>(ShardCodec(), "shard-0")
+        let log = logOf world "source" "shard-0"
+        let snapshot = wait (log.LoadSnapshotAsync(Int64.MaxValue, none).AsTask())
+        let last = entriesOf log |> List.find (fun entry -> entry.Number = snapshot.Number)
+        let codec = EntryCodec<ShardState, ShardEvent>(ShardCodec(), "shard-0")
 
-                Expect.equal
-                    (codec.DecodeSnapshot snapshot.Content).CommitId
-                    (if level = 4 then last.Id else CommitId())
-                    "the snapshot")
+        Expect.equal (codec.DecodeSnapshot snapshot.Content).CommitId last.Id "the snapshot")
 
-    withLaggingReplica "a running broker that meets an entry of another history stops" 4 (fun world source ->
-        mixHistories world 4
+    withLaggingReplica "a running broker that meets an entry of another history stops" (fun world source ->
+        mixHistories world
         Expect.throwsT<TimeoutException> (fun () -> produce world source 0 1) "no acknowledgement"
         Expect.throwsT<StoreRolledBackException> (fun () -> finish source.Cluster.Completion) "the reason"
         Expect.equal (source.Partition(source.Topic "orders", 0).HighWatermark) 4L "the entry is not applied")
 
-    withLaggingReplica "a start, a backup and a check all reject a log that mixes two histories" 4 (fun world _ ->
-        mixHistories world 4
+    withLaggingReplica "a start, a backup and a check all reject a log that mixes two histories" (fun world _ ->
+        mixHistories world
         let broken = "entry 5 of log shard-0 does not continue entry 4"
 
         let names (error: exn) =
@@ -159,7 +147,6 @@ let private chain = [
 let private epochs = [
     withLaggingReplica
         "the first broker on a new timeline begins the epoch, whatever its clock shows"
-        4
         (fun world source ->
             let before = source.Cluster.Summarize()
 
@@ -174,45 +161,39 @@ let private epochs = [
             Expect.equal (endOfFirstEpoch late 0, endOfFirstEpoch late 1) (2L, 1L) "the ends of the old epoch"
             Expect.equal (lossesIn late) lossOfTwo "the report")
 
-    for level in 1..4 do
-        withLaggingReplica
-            $"without a new timeline, a broker that saw the lost commits reports them at level {level}"
-            level
-            (fun world source ->
-                let before = source.Cluster.Summarize()
+    withLaggingReplica "without a new timeline, a broker that saw the lost commits reports them" (fun world source ->
+        let before = source.Cluster.Summarize()
 
-                do
-                    use unaware = new Broker(world, "replica", timeline = 1L)
-                    produce world unaware 0 3
+        do
+            use unaware = new Broker(world, "replica", timeline = 1L)
+            produce world unaware 0 3
 
-                for _ in 1..2 do
-                    use late = new Broker(world, "replica", timeline = 1L, before = before)
-                    Expect.equal (lossesIn late) lossOfTwo "the report"
-                    Expect.equal late.Cluster.Catalog.EpochStarts.Length (if level = 4 then 1 else 0) "epochs"
-                    Expect.equal (endOfFirstEpoch late 0) (if level = 4 then 2L else 5L) "the shortened partition"
-                    produce world late 1 1
+        for _ in 1..2 do
+            use late = new Broker(world, "replica", timeline = 1L, before = before)
+            Expect.equal (lossesIn late) lossOfTwo "the report"
+            Expect.equal late.Cluster.Catalog.EpochStarts.Length 1 "epochs"
+            Expect.equal (endOfFirstEpoch late 0) 2L "the shortened partition"
+            produce world late 1 1
 
-                    Expect.equal
-                        (endOfFirstEpoch late 1)
-                        (late.Partition(late.Topic "orders", 1).HighWatermark)
-                        "the other one")
+            Expect.equal
+                (endOfFirstEpoch late 1)
+                (late.Partition(late.Topic "orders", 1).HighWatermark)
+                "the other one")
 
-    withLaggingReplica "a running broker reloads when another one begins an epoch" 4 (fun world source ->
+    withLaggingReplica "a running broker reloads when another one begins an epoch" (fun world source ->
         use unaware = new Broker(world, "replica")
         use _late = new Broker(world, "replica", before = source.Cluster.Summarize())
         unaware.Create("other", 1, [])
         Expect.throwsT<StoreRolledBackException> (fun () -> finish unaware.Cluster.Completion) "the reason")
 
-    withLaggingReplica "a cluster that rises to level 4 notes its timeline, and begins no epoch" 3 (fun _ source ->
-        Expect.equal source.Cluster.Catalog.StoreTimeline 0L "level 3"
-        source.Submit(RaiseClusterLevel(4, false)) |> ignore
-        finish (source.Cluster.FinishUpgradeAsync timeout)
-        Expect.equal source.Cluster.Catalog.StoreTimeline 1L "level 4"
+    testCase "an old cluster notes its timeline as it rises, and begins no epoch" (fun () ->
+        use world = new World(false)
+        use source = new Broker(world, "source", level = 3, timeline = 1L)
+        Expect.equal source.Cluster.Catalog.StoreTimeline 1L "the timeline"
         Expect.isEmpty source.Cluster.Catalog.EpochStarts "epochs")
 
     withLaggingReplica
         "a standby and a backup keep lost records after the source has reused their offsets"
-        4
         (fun world source ->
             Standbys.follow world source
             world.Copy("source", "backup", None, false) |> ignore
@@ -236,7 +217,7 @@ let private epochs = [
                 [ 2L, 31L ]
                 "a promotion discards the new records")
 
-    withLaggingReplica "a standby keeps following after a failover without loss" 4 (fun world source ->
+    withLaggingReplica "a standby keeps following after a failover without loss" (fun world source ->
         Standbys.follow world source
 
         use reloaded =
@@ -254,7 +235,6 @@ let private transactions = [
     for lostPart in [ "nothing"; "a record"; "its beginning"; "one epoch"; "two epochs" ] do
         withLaggingReplica
             $"an open transaction is aborted only if it is incomplete: it has lost {lostPart}"
-            3
             (fun world source ->
                 let replicateIf part =
                     if lostPart = part then

@@ -82,11 +82,11 @@ let private diverge world name isTrimmed =
         Expect.throws (fun () -> wait (log.ReadHeadsAsync(6L, 1, none).AsTask()) |> ignore) "trimmed"
 
 /// Store `a` and its standby `b` have five records. `snapshot` was taken from the running `a` after two.
-let private pairAt level name (act: World -> unit) =
+let private pair name (act: World -> unit) =
     testCase name (fun () ->
         use world = new World(true)
 
-        using (new Broker(world, "a", level = level)) (fun broker ->
+        using (new Broker(world, "a")) (fun broker ->
             broker.KeepHistory 0L
             broker.Create("t", 1, [])
             produce world broker 2
@@ -97,11 +97,9 @@ let private pairAt level name (act: World -> unit) =
 
         act world)
 
-let private pair = pairAt StandbyRules.Level
-
 let private restores = [
-    for level, isTrimmed in [ 3, true; 4, true; 4, false ] do
-        pairAt level $"losses of a restored source count from the fork (level {level}, trimmed {isTrimmed})"
+    for isTrimmed in [ true; false ] do
+        pair $"losses of a restored source count from the fork (trimmed {isTrimmed})"
         <| fun world ->
             copy world "snapshot" "a"
             diverge world "a" isTrimmed

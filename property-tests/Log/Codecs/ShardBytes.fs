@@ -15,7 +15,7 @@ let written (write: KafkaWriter -> unit) =
     writer.ToArray()
 
 let writtenEvent (event: ShardEvent) =
-    written (fun writer -> codec.WriteEvent(writer, FormatLevel.Highest, event))
+    written (fun writer -> codec.WriteEvent(writer, event))
 
 let readEvent (bytes: byte[]) =
     let mutable reader = KafkaReader(ReadOnlyMemory bytes)

@@ -53,72 +53,9 @@ let private withIndexes (catalog: CatalogState) =
             Nodes = Map [ for node in catalog.Nodes.Values -> node.Id, node ]
     }
 
-let private epochAt (level: int) (epoch: int64) =
-    if level < Shard.EpochLevel then 0L else max 0L epoch
-
-/// Leaves out the parts of a catalog that a level does not have.
-let private catalogAt (level: int) (catalog: CatalogState) =
-    let catalog = {
-        catalog with
-            RetentionEpoch = epochAt level catalog.RetentionEpoch
-            StoreTimeline = (if level < Rollback.Level then 0L else catalog.StoreTimeline)
-    }
-
-    if level > 2 then
-        { catalog with Level = level }
-    elif level > 1 then
-        {
-            catalog with
-                Level = level
-                EpochStarts = [||]
-                Lake = { catalog.Lake with RecordOrigins = Map.empty }
-        }
-    else
-        let topics = [| for topic in catalog.TopicsById.Values -> topic.Id, bareTopic topic |]
-
-        withIndexes {
-            catalog with
-                Level = level
-                EpochStarts = [||]
-                TopicsById = Collect.Dictionary topics
-                AddedShards = 0
-                DataStore = ValueNone
-                HasSchemaLog = false
-                Lake = LakeRules.initial
-                History = HistoryRules.initial
-                Trail = Map.empty
-                Security = { catalog.Security with IsClosed = ValueNone }
-        }
-
-/// Leaves out the parts of groups that a level does not have.
-let private groupsAt (level: int) (shard: ShardState) =
-    let ofLevel1 (group: Group) = { group with Kind = Classic group.Classic; Departed = [||] }
-
-    if level > 1 then
-        shard
-    else
-        {
-            shard with
-                Groups = Collect.Dictionary [| for KeyValue(id, group) in shard.Groups -> id, ofLevel1 group |]
-        }
-
-/// Leaves out the fields of a page that level 1 does not have.
-let private pageAt (level: int) (page: IndexPage) =
-    if level > 1 then
-        page
-    else
-        { page with Depth = 0; OldestObjectMs = 0L; NewestObjectMs = 0L }
-
 /// Makes a random value keep the rules that the codecs rely on.
-let private mend (level: int) (value: obj) : obj =
+let private mend (value: obj) : obj =
     match value with
-    | :? IndexPage as page -> pageAt level page
-    | :? PageToFree as freed when level = 1 -> { freed with Listed = [||] }
-    | :? CommittedOffset as offset when level < 3 -> box { offset with RetentionSeconds = 0 }
-    | :? EpochStart as start when level < Rollback.Level -> { start with IsRollback = false }
-    | :? Ledger when level = 1 -> Ledger.empty
-    | :? Partition as partition when level < ArchiveRules.Level -> { partition with AbortedPages = [||] }
-    | :? ShardState as shard when level < ArchiveRules.Level -> withObjects { shard with Archive = [||] }
     | :? ShardState as shard -> withObjects shard
     | :? CatalogState as catalog -> withIndexes catalog
     | :? Group as group -> box { group with Members = Map [ for one in group.Members.Values -> one.MemberId, one ] }
@@ -133,21 +70,18 @@ let private mend (level: int) (value: obj) : obj =
             topic with
                 FirstShard = topic.FirstShard % shardCount
                 ReplicationFactor = 1 + topic.ReplicationFactor % Catalog.MaxReplicationFactor
-                AssignedReplicas =
-                    topic.AssignedReplicas
-                    |> Map.filter (fun _ _ -> level >= PreferredReplicas.Level)
         }
     | :? QuotaEntity as entity when entity = ClientQuota.nobody -> box { entity with Ip = ValueSome DefaultName }
-    | :? CatalogEvent as event when event.IsClusterLevelRaised -> ClusterLevelRaised FormatLevel.Highest
+    | :? CatalogEvent as event when event.IsClusterLevelRaised -> ClusterLevelRaised Formfitted.Highest
     | :? CatalogEvent as event ->
         match event with
         | TopicCreated topic -> TopicCreated(bareTopic topic)
         | _ -> value
-    | :? ShardEvent as event when event.IsShardLevelRaised -> ShardLevelRaised FormatLevel.Highest
+    | :? ShardEvent as event when event.IsShardLevelRaised -> ShardLevelRaised Formfitted.Highest
     | :? ChunksReplaced as replaced ->
         // A compactor writes only segments. A restored partition gets data objects too.
         let isStored (chunk: Chunk) =
-            chunk.Source.IsSegment || (level > 1 && chunk.Source.IsDataObject)
+            chunk.Source.IsSegment || chunk.Source.IsDataObject
 
         box { replaced with Chunks = Array.filter isStored replaced.Chunks }
     | :? GroupEvent as event ->
@@ -167,13 +101,13 @@ let private mend (level: int) (value: obj) : obj =
         | _ -> value
     | _ -> value
 
-let private samples<'Value> level count =
+let private samples<'Value> count =
     let random = Random(int Check.seed)
-    List.init count (fun _ -> any<'Value> (mend level) random)
+    List.init count (fun _ -> any<'Value> mend random)
 
-/// Checks that states keep their fields. `atLevel` makes a random state one that a log of the wanted level can have.
-let private expectStatesKept (codec: ILogCodec<'State, 'Event>) level (initial: 'State) (atLevel: 'State -> 'State) =
-    for state in initial :: samples<'State> level 100 |> List.map atLevel do
+/// Checks that states keep their fields. `fitted` makes a random state one that a log can have.
+let private expectStatesKept (codec: ILogCodec<'State, 'Event>) (initial: 'State) (fitted: 'State -> 'State) =
+    for state in initial :: samples<'State> 100 |> List.map fitted do
         use writer = new KafkaWriter()
         codec.WriteState(writer, state)
         let mutable reader = KafkaReader(ReadOnlyMemory(writer.ToArray()))
@@ -181,18 +115,13 @@ let private expectStatesKept (codec: ILogCodec<'State, 'Event>) level (initial: 
         reader.RequireEnd()
         expectSame read state
 
-/// Encodes an event; none if the level does not have it.
-let private tryEncode (codec: ILogCodec<'State, 'Event>) (level: int) (event: 'Event) =
+let private encode (codec: ILogCodec<'State, 'Event>) (event: 'Event) =
     use writer = new KafkaWriter()
+    codec.WriteEvent(writer, event)
+    writer.ToArray()
 
-    try
-        codec.WriteEvent(writer, level, event)
-        Some(writer.ToArray())
-    with :? InvalidOperationException as refusal when refusal.Message.Contains "format level" ->
-        None
-
-/// Checks that events keep their fields, and that a level has exactly the listed cases, each with its first byte.
-let private expectEventsKept (codec: ILogCodec<'State, 'Event>) (level: int) (listed: (int * string) list) =
+/// Checks that events keep their fields, and that there are exactly the listed cases, each with its first byte.
+let private expectEventsKept (codec: ILogCodec<'State, 'Event>) (listed: (int * string) list) =
     let numbered (event: 'Event) (bytes: byte[]) =
         let mutable reader = KafkaReader(ReadOnlyMemory bytes)
         let read = codec.ReadEvent &reader
@@ -207,13 +136,13 @@ let private expectEventsKept (codec: ILogCodec<'State, 'Event>) (level: int) (li
     // The rarest case is about one in 200 events, so all of them occur. Those of the newer groups are rarer, and added.
     let found =
         [
-            for change in samples<ShareEvent> level 200 -> box (GroupChanged("group", ShareChanged change))
-            for change in samples<ConsumerEvent> level 100 -> box (GroupChanged("group", ConsumersChanged change))
-            for change in samples<StreamsEvent> level 50 -> box (GroupChanged("group", StreamsChanged change))
+            for change in samples<ShareEvent> 200 -> box (GroupChanged("group", ShareChanged change))
+            for change in samples<ConsumerEvent> 100 -> box (GroupChanged("group", ConsumersChanged change))
+            for change in samples<StreamsEvent> 50 -> box (GroupChanged("group", StreamsChanged change))
         ]
         |> List.choose tryUnbox<'Event>
-        |> List.append (samples<'Event> level 5_000)
-        |> List.choose (fun event -> tryEncode codec level event |> Option.map (numbered event))
+        |> List.append (samples<'Event> 5_000)
+        |> List.map (fun event -> numbered event (encode codec event))
 
     Expect.sequenceEqual (List.sort (List.distinct found)) (List.sort listed) "the numbers that stores hold"
 
@@ -227,18 +156,6 @@ let private catalogEvents = [
     7, "NodeRegistered"
     8, "NodeLeaseCut"
     9, "OwnerConfigsChanged"
-]
-
-/// The events that level 1 stores as configurations of groups.
-let private catalogEventsOnlyOfLevel1 = [
-    for name in
-        [
-            "ListenersChanged"
-            "AclsChanged"
-            "UserChanged"
-            "DecoySecretCreated"
-            "QuotasChanged"
-        ] -> 9, name
 ]
 
 let private catalogEventsOfLevel2 = [
@@ -332,13 +249,6 @@ let private storedState (state: TransactionState) =
 
     (Seq.exactlyOne (TransactionStateCodec.ToStored transactions)).State
 
-/// Returns the owner and the texts in which level 1 stores an event.
-let private storedOwner (event: CatalogEvent) =
-    let bytes = (tryEncode catalogCodec 1 event).Value
-    let mutable reader = KafkaReader(ReadOnlyMemory bytes[1..])
-    let stored = EventFrame.Read<Tansu.Codec.Storage.OwnerConfigsChangedEvent> &reader
-    stored.OwnerType, stored.OwnerName, [ for config in stored.Configs -> config.Name, config.Value ]
-
 /// Events with the owners and texts that Tansu 0.1.0 has stored for them.
 let private formsOfLevel1 = [
     let pattern = { Type = ResourceType.Topic; Name = "two words"; Pattern = PatternType.Prefixed }
@@ -371,33 +281,33 @@ let private formsOfLevel1 = [
 
 let tests =
     testList "stored values" [
-        for level in FormatLevel.Lowest .. FormatLevel.Highest do
+        for level in Formfitted.Lowest .. Formfitted.Highest do
+            // A log keeps its level until its first change, and may get a snapshot before.
             testCase $"a shard's snapshot keeps every field at level {level}"
             <| fun () ->
-                expectStatesKept shardCodec level Shard.initial (fun state ->
-                    groupsAt level { state with Level = level; RetentionEpoch = epochAt level state.RetentionEpoch })
+                expectStatesKept shardCodec Shard.initial (fun state -> {
+                    state with
+                        Level = level
+                        RetentionEpoch = max 0L state.RetentionEpoch
+                })
 
             testCase $"the catalog's snapshot keeps every field at level {level}"
-            <| fun () -> expectStatesKept catalogCodec level Catalog.initial (catalogAt level)
+            <| fun () ->
+                expectStatesKept catalogCodec Catalog.initial (fun state -> {
+                    state with
+                        Level = level
+                        RetentionEpoch = max 0L state.RetentionEpoch
+                })
 
         testCase "a shard's events keep their numbers and fields"
         <| fun () ->
-            expectEventsKept shardCodec 1 shardEvents
-
-            let ofLevel2 =
-                shardEvents @ shardEventsOfLevel2 @ groupEventsOfLevel2 @ shareEventsOfLevel2
-
-            expectEventsKept shardCodec 2 ofLevel2
-            expectEventsKept shardCodec 3 (ofLevel2 @ shardEventsOfLevel3)
-            expectEventsKept shardCodec 4 (ofLevel2 @ shardEventsOfLevel3 @ shardEventsOfLevel4)
+            let ofLevel2 = shardEventsOfLevel2 @ groupEventsOfLevel2 @ shareEventsOfLevel2
+            expectEventsKept shardCodec (shardEvents @ ofLevel2 @ shardEventsOfLevel3 @ shardEventsOfLevel4)
 
         testCase "the catalog's events keep their numbers and fields"
         <| fun () ->
-            expectEventsKept catalogCodec 1 (catalogEvents @ catalogEventsOnlyOfLevel1)
-            expectEventsKept catalogCodec 2 (catalogEvents @ catalogEventsOfLevel2)
             let ofLevel3 = catalogEvents @ catalogEventsOfLevel2 @ catalogEventsOfLevel3
-            expectEventsKept catalogCodec 3 ofLevel3
-            expectEventsKept catalogCodec 4 (ofLevel3 @ [ 113, "StoreTimelineNoted"; 114, "ReplicasAssigned" ])
+            expectEventsKept catalogCodec (ofLevel3 @ [ 113, "StoreTimelineNoted"; 114, "ReplicasAssigned" ])
 
         testCase "phases of groups and states of transactions keep their numbers"
         <| fun () ->
@@ -421,10 +331,10 @@ let tests =
             Expect.equal (List.map storedPhase phases) [ 0y .. 4y ] "phases"
             Expect.equal (List.map storedState states) [ 0y .. 5y ] "states"
 
-        testCase "level 1 keeps the names and texts of owners"
+        testCase "the names and texts of owners at level 1 are read"
         <| fun () ->
-            for event, expected in formsOfLevel1 do
-                Expect.equal (storedOwner event) expected "type, name and texts"
+            for event, (kind, name, texts) in formsOfLevel1 do
+                expectSame (LevelOneCodec.FromOwner(kind, name, [ for key, text in texts -> struct (key, text) ])) event
 
         testCase "texts of level 1 in an unknown form are refused, and not quoted"
         <| fun () ->
@@ -448,7 +358,7 @@ let tests =
         testCase "an entry of a higher level is refused with the version that reads it"
         <| fun () ->
             use writer = new KafkaWriter()
-            writer.WriteInt16(int16 FormatLevel.Highest + 1s)
+            writer.WriteInt16(int16 Formfitted.Highest + 1s)
             writer.WriteString("7.1.0", true)
             let codec = EntryCodec(shardCodec, "shard-0")
 

@@ -112,7 +112,6 @@ let tests =
             let commands = [
                 ForgetExpired, true
                 Destroy(0L, 0L, ForgetExpired), true
-                RaiseShardLevel FormatLevel.Highest, false
                 RestorePositions { positions with SettledPositions = [| partition 0, [] |] }, true
             ]
 
@@ -123,20 +122,27 @@ let tests =
 
             Expect.isNull (catalog.EncodeForOlderWriter(AbandonRestore((partition 0).TopicId))) "of the catalog"
 
-        inFleet "a broker hands records to an older writer, and takes the log over for a newer command"
+        inFleet "a broker hands records to an older writer"
         <| fun fleet ->
             task {
-                fleet.Level <- FormatLevel.Highest - 1
-                let! writer, _ = fleet.Join()
+                let! _ = fleet.Join()
                 let! newer, _ = fleet.Join(dialects = Tansu.Adapters.Links.Dialects("another", "1"))
                 let! _ = append newer (partition 0) 1
                 Expect.isFalse newer.replica.IsWriter "after records"
+            }
 
-                let! _ =
-                    newer.replica.SubmitAsync(RaiseShardLevel FormatLevel.Highest, Payload.None, patience)
-
+        inFleet "a broker takes an older writer's log over, if that has a lower format level"
+        <| fun fleet ->
+            task {
+                // Only the last release leaves a log at its level, so this broker believes that it has.
+                let! writer, _ = fleet.Join()
+                fleet.Level <- 2
+                let! newer, _ = fleet.Join(dialects = Tansu.Adapters.Links.Dialects("another", "1"))
+                Expect.equal newer.replica.Current.State.Level 2 "before"
+                let! _ = append newer (partition 0) 1
+                Expect.equal newer.replica.Current.State.Level FormatLevel.Highest "after"
                 let! _ = append writer (partition 0) 1
-                Expect.isTrue newer.replica.IsWriter "after the command, and the other broker's records"
+                Expect.isTrue newer.replica.IsWriter "after the other broker's records"
             }
 
         inFleet "a command that may be stored is not taken back, if the link closes just before the next one is sent"

@@ -191,7 +191,7 @@ let tests =
                     | struct (null, _) -> "unchecked"
                     | _ -> "wrong"
 
-                Expect.equal (verdict, schema.NeedsLevel3) (expected, true) text
+                Expect.equal verdict expected text
         }
 
         test "patterns with scripts and backreferences are run" {
@@ -212,7 +212,6 @@ let tests =
                 let schema = parse ("{'pattern':'" + pattern.Replace(@"\", @"\\") + "'}")
                 Expect.isNull (problemOf schema $"'{good}'") pattern
                 Expect.stringContains (string (problemOf schema $"'{bad}'")) "does not match" pattern
-                Expect.isTrue schema.NeedsLevel3 pattern
         }
 
         test "a backreference takes limited steps and memory" {

@@ -86,8 +86,7 @@ let all = [
     refusedTimestamp
     bug "a resumed machine acknowledges lost records" LeaseByLocalClock losses sleepsThroughTrim
     bug "a late PUT serves a wrong record" TrimmedPayloadsRead [ "InconsistentOffset"; "Invented" ] readsAfterLateWrite
-    bug "a failover corrupts later records" RollbackUnnoticed losses (fun plan ->
-        plan.Injects LostTail && plan.Has Level3)
+    bug "a failover corrupts later records" RollbackUnnoticed losses (fun plan -> plan.Injects LostTail)
     bug "a committed transaction lacks its first record" AnyFirstSequence losses (fun plan ->
         plan.BrokerCount > 1
         && not (plan.Has Links)
@@ -101,7 +100,7 @@ let all = [
     bug "a woken broker appends an old value" StaleRequestsRun [ "Reordered" ] (movesOn (Produces AtLeastOnce))
     bug "a woken broker deletes newer records" StaleRequestsRun [ "ExcessDeletion" ] (movesOn Deletes)
     bug "the append time goes backwards" AppendTimeOnArrival [ "AppendTimeRegression" ] (fun plan ->
-        plan.BrokerCount > 1 && plan.Has LogAppendTime && not (plan.Has Level3))
+        plan.Has LogAppendTime)
     bug
         "a bucket that rolls back at once loses later records"
         InstantRollback

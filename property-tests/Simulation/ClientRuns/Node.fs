@@ -37,6 +37,8 @@ type internal NodeTuning(bed: Testbed) =
         let inner =
             if bed.Has AnyFirstSequence then
                 Regressions.acceptAnyFirstSequence rules
+            elif bed.Has AppendTimeOnArrival then
+                Regressions.stampByTwoClocks rules
             elif bed.Has OffsetsPinned then
                 Regressions.pinOffsets rules
             else
@@ -203,7 +205,7 @@ type internal Node(bed: Testbed, number: int) =
             nameof options.Tuning, NodeTuning bed
             if bed.Has TimestampByLocalClock then
                 nameof options.StoreClock, null
-            if has Level3 || bed.Has AppendTimeOnArrival then
+            if has Level3 then
                 nameof options.NewClusterLevel, 3
             if has LoadBalancer then
                 nameof options.AdvertisedHost, "brokers"

@@ -10,7 +10,7 @@ type ClusterFeature =
     /// All brokers advertise one address, and each connection goes to any of them.
     | LoadBalancer
     | TwoShards
-    /// The format level of 0.3.0, in which the log is no chain.
+    /// The cluster has the format level of 0.3.0, which its brokers raise as they start.
     | Level3
     | Acls
     | Quotas

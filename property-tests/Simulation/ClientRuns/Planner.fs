@@ -114,18 +114,12 @@ let draw (random: Random) =
 
 let drawWithTinyState (random: Random) =
     let plan = draw random
-    { plan with Enabled = plan.Enabled.Add(TinyState).Remove Level3 }
+    { plan with Enabled = plan.Enabled.Add TinyState }
 
 let drawWithLaterFeatures (random: Random) =
     let plan = draw random
     let added = laterFeatures |> List.filter (fun _ -> random.Next 2 = 0) |> Set
-
-    let enabled =
-        if added.Contains TinyState then
-            plan.Enabled.Remove Level3 + added
-        else
-            plan.Enabled + added
-
+    let enabled = plan.Enabled + added
     let fromMs = random.Next 12_000
 
     // The guarantees for a rollback assume one store, with one clock.

@@ -20,7 +20,7 @@ type Regression =
     | AnyFirstSequence
     /// Requests never become stale.
     | StaleRequestsRun
-    /// A batch gets its LogAppendTime from the broker that receives it, as it still does below format level 4.
+    /// A batch gets its LogAppendTime from the broker that receives it.
     | AppendTimeOnArrival
     /// The bucket rolls back without an outage, which docs/reference/guarantees.md rules out.
     | InstantRollback
@@ -55,6 +55,20 @@ module internal Regressions =
                     AppendBatches [| for batch in batches -> { batch with BumpsEpoch = false } |],
                     context
                 )
+            | _ -> inner.Decide(state, command, context)
+
+        Bent(inner, Decide = decide)
+
+    let stampByTwoClocks (inner: ShardRules) : ShardRules =
+        let decide state command (context: DecideContext) =
+            let stamped (batch: BatchToAppend) =
+                if batch.MaxTimestampMs = AppendTime.Unassigned then
+                    { batch with MaxTimestampMs = context.NowMs - context.NowMs % 2L * 500L }
+                else
+                    batch
+
+            match command with
+            | AppendBatches batches -> inner.Decide(state, AppendBatches(Array.map stamped batches), context)
             | _ -> inner.Decide(state, command, context)
 
         Bent(inner, Decide = decide)

@@ -6,19 +6,6 @@ open Tansu.Tool.Consistency
 /// Returns the documented limit that explains an anomaly.
 let private limitOf (plan: Plan) (anomaly: Anomaly) =
     if
-        anomaly.Kind = AnomalyKind.AppendTimeRegression
-        && plan.Has Level3
-        && plan.BrokerCount > 1
-    then
-        Some "append times below level 4"
-    elif
-        anomaly.Kind = AnomalyKind.InconsistentOffset
-        && plan.Has Level3
-        && plan.BrokerCount > 1
-        && Plan.sleepsInRestore plan
-    then
-        Some "a frozen broker's entry from a lost history, which names no predecessor below level 4"
-    elif
         anomaly.MayBeStaleRequest
         && List.exists plan.Injects [ StalledRequests; LowBandwidth; Reset; HalfClose ]
     then

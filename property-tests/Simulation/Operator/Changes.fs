@@ -54,16 +54,15 @@ let private raiseFeature (cluster: Cluster) (client: Process) (feature: string) 
         expectAccepted cluster [] response
     }
 
-/// Raises the format level.
-let private upgrade (cluster: Cluster) (client: Process) (level: int) =
+/// Checks that the brokers have raised the format level by the time that one of them responds.
+let private confirmUpgrade (cluster: Cluster) (client: Process) =
     task {
-        do! rest cluster client (TimeSpan.FromSeconds 10.0)
-        do! raiseFeature cluster client FormatLevel.Feature level
+        do! raiseFeature cluster client FormatLevel.Feature FormatLevel.Highest
         cluster.Judge.Findings.Count "upgrades"
 
-        for log in Array.take cluster.CatalogJudge.ShardCount cluster.Judge.Logs do
-            if log.State.Level < level then
-                cluster.Judge.Violation $"the upgrade of {log.LogName} is acknowledged and not stored"
+        for log in Array.take cluster.Settings.FirstShards cluster.Judge.Logs do
+            if log.State.Level < FormatLevel.Highest then
+                cluster.Judge.Violation $"a broker serves, and has not raised {log.LogName}"
     }
 
 /// Adds the run's further shards in steps of any size, and then the partition that clients wait for.
@@ -108,9 +107,9 @@ let awaitLake (cluster: Cluster) (client: Process) =
             do! rest cluster client (TimeSpan.FromSeconds 2.0)
     }
 
-/// Changes the retention and the policy of topics, and the length of the history. From format level 3 on, no broker may
-/// destroy by an earlier setting once a change is acknowledged.
-let private changeSettings (cluster: Cluster) (client: Process) (isExact: bool) =
+/// Changes the retention and the policy of topics, and the length of the history. No broker may destroy by
+/// an earlier setting once a change is acknowledged.
+let private changeSettings (cluster: Cluster) (client: Process) =
     task {
         let random, settings = cluster.Scheduler.Random, cluster.Settings
 
@@ -123,9 +122,7 @@ let private changeSettings (cluster: Cluster) (client: Process) (isExact: bool) 
 
             do! alter cluster client number configs
             cluster.Judge.Note $"the change of {Topics.name number} is acknowledged: %A{configs}"
-
-            if isExact then
-                onAcknowledged ()
+            onAcknowledged ()
 
         if settings.Has Feature.History then
             do! submit cluster client (SetHistory(ValueSome(random.NextInt64 120_000L)))
@@ -165,32 +162,21 @@ let operator (cluster: Cluster) =
 
     let body () =
         task {
-            if settings.FirstLevel < 2 then
-                do! upgrade cluster client 2
-
-            // Some runs change everything at level 2, where a change of settings only narrows the race.
-            let isExact = settings.FirstLevel >= Shard.EpochLevel || random.Next 2 = 0
-
-            if isExact && settings.FirstLevel < Shard.EpochLevel then
-                do! upgrade cluster client Shard.EpochLevel
+            if settings.FirstLevel < FormatLevel.Highest then
+                do! confirmUpgrade cluster client
 
             do! grow cluster client
 
             if settings.Has Feature.Tables then
                 do! awaitLake cluster client
                 do! alter cluster client 0 (Tables.drawConfigs random)
-
-                if isExact then
-                    (cluster.Judge.StorageOf(Topics.partition 0)).OnTableBegun(Topics.partition 0)
+                (cluster.Judge.StorageOf(Topics.partition 0)).OnTableBegun(Topics.partition 0)
 
             if settings.Has Feature.Schemas then
                 do! registerSchemas cluster client
 
             if settings.Has Feature.ChangedSettings then
-                do! changeSettings cluster client isExact
-
-            if settings.FirstLevel < FormatLevel.Highest then
-                do! upgrade cluster client FormatLevel.Highest
+                do! changeSettings cluster client
         }
 
     cluster.Scheduler.Spawn(client, body)

@@ -310,7 +310,7 @@ let private startGroup (cluster: Cluster) (home: Home) groupId configs count mig
     Array.init count (fun number ->
         Member(cluster, home, groupId, number, beliefs, migrates, tasksOf number, isLast).Run prepared)
 
-/// Starts the members of the group. Those of the new protocol wait until their shard has format level 2.
+/// Starts the members of the group.
 let start (cluster: Cluster) (home: Home) (groupId: string) (count: int) (isLast: unit -> bool) =
     let control = cluster.Settings.Control
 

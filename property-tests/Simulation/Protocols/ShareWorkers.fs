@@ -156,7 +156,7 @@ type private Worker(cluster: Cluster, queue: Queue, number: int) =
                 queue.KnewTopic <- true
         }
 
-    /// Joins until the format level allows share groups, and the group has assigned the queue's partition.
+    /// Joins until the group has assigned the queue's partition.
     let join () =
         let topics = [| Topics.name key.Partition |]
 
@@ -168,7 +168,6 @@ type private Worker(cluster: Cluster, queue: Queue, number: int) =
 
             while not (hasJoined && queue.IsAssigned) do
                 do! rest cluster client (TimeSpan.FromSeconds 8.0)
-                let level = (judge.LogOfName GroupId).State.Level
 
                 match! coordinator.Send(1, request) with
                 | Coordinated.Accepted response ->
@@ -182,7 +181,6 @@ type private Worker(cluster: Cluster, queue: Queue, number: int) =
                         queue.IsAssigned <- true
                     elif (judge.Topics.ShardOf key).IsNone then
                         do! beginTopic ()
-                | Coordinated.Rejected ErrorCode.UnsupportedVersion when (ShareRules.levelProblem level).IsSome -> ()
                 | Coordinated.Unknown -> ()
                 | Coordinated.Rejected error -> judge.Violation $"a heartbeat of {client.Name} fails with {error}"
 

@@ -66,25 +66,4 @@ let tests =
                     (api.Message(line, 42201, body (withField $"'type':{kind},'default':{bad}")))
                     "R.a"
                     bad)
-
-        testCase "a schema that 0.2.0 cannot parse waits for format level 3" (fun () ->
-            let options =
-                ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092, NewClusterLevel = 2)
-
-            use api = openOn (new MemoryStore(MemorySpace(), StoreOptions.Default)) options
-            api.Mode("", "IMPORT")
-
-            for format, text in
-                [
-                    "AVRO", record [ "a-b" ]
-                    "JSON", "{'pattern':'(?i)a'}"
-                    "JSON", "{'$ref':'http://json-schema.org/draft-07/schema#'}"
-                    "PROTOBUF", "edition = '2023';"
-                    "PROTOBUF", "option (mine) = 1;"
-                    "PROTOBUF", "import 'other.proto';"
-                ] do
-                let sent = bodyWith $"'schemaType':'{format}','id':1" text
-                Expect.stringContains (api.Message("POST /subjects/s/versions", 42205, sent)) "cluster upgrade" text
-
-            api.Adds("s", bodyWith "'id':1" (withField "'type':'long','default':null"), 1, 1))
     ]

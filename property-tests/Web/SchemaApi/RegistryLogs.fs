@@ -78,7 +78,7 @@ let private bytesOf (write: KafkaWriter -> unit) =
     ReadOnlyMemory(writer.ToArray())
 
 let private storedEvent (event: RegistryEvent) =
-    let bytes = bytesOf (fun writer -> codec.WriteEvent(writer, Registry.Level, event))
+    let bytes = bytesOf (fun writer -> codec.WriteEvent(writer, event))
     let mutable reader = KafkaReader bytes
     int bytes.Span[0], codec.ReadEvent &reader
 
@@ -191,15 +191,6 @@ let tests =
             Expect.equal (logsOf api) [ "catalog"; "shard-0" ] "before"
             api.Adds("s", numbered 1, 1, 1)
             Expect.equal (logsOf api) [ "catalog"; "shard-0"; "schemas" ] "after")
-
-        testCase "a cluster at format level 1 is told to upgrade" (fun () ->
-            let options =
-                ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092, NewClusterLevel = 1)
-
-            use api = openOn (new MemoryStore(MemorySpace(), StoreOptions.Default)) options
-            let message = api.Message("POST /subjects/s/versions", 42205, numbered 1)
-            Expect.stringContains message "tansu cluster upgrade" "the advice"
-            Expect.equal (logsOf api) [ "catalog"; "shard-0" ] "no log")
 
         testCase
             "racing brokers give the same ids, see each other's at once, and accept no incompatible pair"

@@ -98,7 +98,7 @@ let private fuzzLog (store: IStore) (name: string) (codec: ILogCodec<'State, 'Ev
             |> expectJudged<StoreRefusedException> "an entry" (decode >> ignore)
 
             let event =
-                written (fun writer -> codec.WriteEvent(writer, FormatLevel.Highest, Mutations.pick random events))
+                written (fun writer -> codec.WriteEvent(writer, Mutations.pick random events))
 
             expectJudged<KafkaFormatException>
                 "an event"
@@ -157,11 +157,7 @@ let private pages =
 
         let page =
             written (fun writer ->
-                EventFrame.WriteVersioned(
-                    writer,
-                    FormatLevel.Highest,
-                    Storage.IndexPageContent(Objects = [| "a" |], Chunks = chunks)
-                ))
+                EventFrame.WriteVersioned(writer, Storage.IndexPageContent(Objects = [| "a" |], Chunks = chunks)))
 
         for seed in Mutations.rounds 300 do
             expectJudged<KafkaFormatException>
@@ -176,7 +172,7 @@ let private shelves =
             written (fun writer ->
                 let pages = Array.init 3 (fun _ -> Storage.IndexBranchContent.Page(Length = 100))
                 let content = Storage.IndexBranchContent(Objects = [| "a" |], Pages = pages)
-                EventFrame.WriteVersioned(writer, FormatLevel.Highest, content))
+                EventFrame.WriteVersioned(writer, content))
 
         let rows =
             Array.init 3 (fun index -> LedgerRow(ObjectKey(index, Guid.Empty, 1L), index, 0L))

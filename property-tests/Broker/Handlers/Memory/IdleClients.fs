@@ -23,7 +23,7 @@ type private Eager() =
     override _.Archive limits = { limits with MinBytes = 1L; MinGroupBytes = 1L; MinAborted = 1 }
 
 /// A broker with 1 MiB for its state, and the topic "t".
-type private Site(level: int) =
+type private Site() =
     let space, clock = MemorySpace(), Calendar DateTimeOffset.UtcNow
 
     let start () =
@@ -32,7 +32,6 @@ type private Site(level: int) =
                 AdvertisedHost = "localhost",
                 AdvertisedPort = 9092,
                 ShardCount = 2,
-                NewClusterLevel = level,
                 StateBytes = (1L <<< 20),
                 TimeProvider = clock,
                 Tuning = Eager()
@@ -79,7 +78,7 @@ type private Site(level: int) =
         member _.Dispose() = (close desk).AsTask().Wait()
 
 let private siteTest name (body: Site -> unit) =
-    testCase name (fun () -> using (new Site(FormatLevel.Highest)) body)
+    testCase name (fun () -> using (new Site()) body)
 
 let private sendTo partitions (site: Site) (producerId: int64) epoch sequence =
     let builder =
@@ -173,30 +172,6 @@ let private producers = [
         site.Blobs.DeleteAsync([| site.Runs.Head.Index.ObjectName |], CancellationToken.None).AsTask().Wait()
         Expect.equal (fst (send site 7L 0s 0)) ErrorCode.KafkaStorageError "a retry"
         Expect.equal (send site 8L 0s 0) (at 1) "a new producer")
-
-    testCase "a full cluster of level 3 recovers when it is upgraded" (fun () ->
-        use site = new Site(3)
-
-        let isAccepted id =
-            fst (sendTo [ 0..63 ] site id 0s 0) = ErrorCode.None
-
-        Expect.isFalse (List.forall isAccepted [ 1L .. 100L ]) "the cluster fills"
-        site.Pass 2000L
-        Expect.isFalse (isAccepted 101L && isAccepted 102L) "a restart does not help"
-
-        let update =
-            UpdateFeaturesRequest.FeatureUpdateKey(Feature = FormatLevel.Feature, MaxVersionLevel = 4s)
-
-        wait (site.Desk.Ask<_, UpdateFeaturesResponse>(UpdateFeaturesRequest(FeatureUpdates = [| update |]), 1))
-        |> ignore
-
-        let hasRoom () =
-            not site.Cluster.StateBudget.IsLastingLarge
-
-        Expect.isTrue (SpinWait.SpinUntil(hasRoom, TimeSpan.FromMinutes 1.0)) "memory is freed"
-        Expect.isTrue (isAccepted 103L) "a new producer"
-        wait (site.Desk.Create("other", 1, [])) |> ignore
-        Expect.equal (send site 1L 0s 0) (at 0) "a retry")
 ]
 
 let private transactions isV2 = [

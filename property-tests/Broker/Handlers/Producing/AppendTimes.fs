@@ -17,15 +17,9 @@ open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig
 
 /// Starts a broker that stores batches above 2000 bytes in data objects.
-let private start (space: MemorySpace) (level: int) (clock: TimeProvider) =
+let private start (space: MemorySpace) (clock: TimeProvider) =
     let options =
-        ClusterOptions(
-            AdvertisedHost = "localhost",
-            AdvertisedPort = 9092,
-            TimeProvider = clock,
-            NewClusterLevel = level,
-            MaxEntryBytes = 2000
-        )
+        ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092, TimeProvider = clock, MaxEntryBytes = 2000)
 
     Desk.Open(store = new MemoryStore(space, StoreOptions.Default), options = options, time = clock)
 
@@ -61,13 +55,13 @@ let private expectTimes (desk: Desk) (times: int64 list) : Task =
             Expect.equal (int found.Offset, found.Timestamp) (List.findIndex ((=) time) times, time) "listed"
     }
 
-let private ordered name (level: int) (hasTwoBrokers: bool) =
+let private ordered name =
     testCaseTask name (fun () ->
         task {
             let space, clock = MemorySpace(), Calendar(DateTimeOffset.UtcNow)
-            use! one = start space level clock
+            use! one = start space clock
             let! _ = one.Create("t", 1, [ "message.timestamp.type", "LogAppendTime" ])
-            use! behind = start space level (Calendar(clock.Now.AddSeconds(-5.0)))
+            use! behind = start space (Calendar(clock.Now.AddSeconds(-5.0)))
             let! first = one.Produce("t", [ 0, FirstBatches.sequenced 7L 0s 0 ])
 
             let write (desk: Desk) (valueBytes: int) =
@@ -85,7 +79,7 @@ let private ordered name (level: int) (hasTwoBrokers: bool) =
 
             let! written =
                 Task.WhenAll [|
-                    for desk in [ one; (if hasTwoBrokers then behind else one) ] do
+                    for desk in [ one; behind ] do
                         for valueBytes in [ 10; 3000 ] -> write (desk.Connect()) valueBytes
                 |]
 
@@ -103,7 +97,7 @@ let private ordered name (level: int) (hasTwoBrokers: bool) =
                 one.Broker.Cluster.Shards[0].Compactor.Maintain Threading.CancellationToken.None
 
             Expect.exists (one.Partition("t", 0)).Chunks _.Source.IsSegment "merged"
-            use! cold = start space level clock
+            use! cold = start space clock
             do! expectTimes cold times
         })
 
@@ -115,8 +109,7 @@ let private toAppend (key: TopicPartition) (length: int) (timeMs: int64) : Batch
 
 let tests =
     testList "append times" [
-        ordered "rise with two brokers, whose clocks jump and freeze" AppendTime.Level true
-        ordered "rise with one broker at an older format level" (AppendTime.Level - 1) false
+        ordered "rise with two brokers, whose clocks jump and freeze"
 
         deskTest "are not changed by a batch with CreateTime in the same entry" (fun desk ->
             task {
@@ -131,7 +124,7 @@ let tests =
 
                 let command =
                     AppendBatches [|
-                        toAppend key stamped.Length (AppendStamp(1L, true).Apply stamped)
+                        toAppend key stamped.Length (AppendStamp.Apply(stamped, 1L))
                         toAppend key created.Length futureMs
                     |]
 

@@ -28,13 +28,12 @@ let private accepted = ErrorCode.None
 let private retry = ErrorCode.NotEnoughReplicas
 let private outOfOrder = ErrorCode.OutOfOrderSequenceNumber
 
-let private start (space: MemorySpace) (clock: Calendar) (level: int) (expirationMs: int64) =
+let private start (space: MemorySpace) (clock: Calendar) (expirationMs: int64) =
     let options =
         ClusterOptions(
             AdvertisedHost = "localhost",
             AdvertisedPort = 9092,
             TimeProvider = clock,
-            NewClusterLevel = level,
             ProducerIdExpirationMs = expirationMs
         )
 
@@ -70,18 +69,17 @@ let private expire (desk: Desk) (clock: Calendar) : Task =
 let private scene name (body: MemorySpace -> Calendar -> Desk -> Task<unit>) =
     testCaseTask name (fun () ->
         task {
-            for level in [ FormatLevel.Lowest; FormatLevel.Highest ] do
-                let space, clock = MemorySpace(), Calendar(DateTimeOffset.UtcNow)
-                use! desk = start space clock level dayMs
-                let! _ = desk.Create("t", 2, [])
-                let! _ = desk.Produce("t", [ 0, batch 1 ])
-                do! body space clock desk
+            let space, clock = MemorySpace(), Calendar(DateTimeOffset.UtcNow)
+            use! desk = start space clock dayMs
+            let! _ = desk.Create("t", 2, [])
+            let! _ = desk.Produce("t", [ 0, batch 1 ])
+            do! body space clock desk
         })
 
 let private acrossBrokers = [
     scene "a new producer starts at 0 in every epoch, even at another broker" (fun space clock desk ->
         task {
-            use! other = start space clock FormatLevel.Highest dayMs
+            use! other = start space clock dayMs
             let! id = newId desk
             do! expect other id [ 1, outOfOrder; 1, outOfOrder; 2, outOfOrder ]
             let! bumped = other.Produce("t", [ 0, sequenced id 1s 1 ])
@@ -169,7 +167,7 @@ let private acrossBrokers = [
             do! expire desk clock
             do! expect desk id [ 1, accepted ]
             do! expire desk clock
-            use! restarted = start space clock FormatLevel.Highest (7L * dayMs)
+            use! restarted = start space clock (7L * dayMs)
             do! expect restarted id [ 2, retry; 3, retry; 2, accepted; 3, accepted ]
         })
 
@@ -195,7 +193,7 @@ let private acrossBrokers = [
     scene "a producer continues after a reload, since the store may have lost commits" (fun space clock desk ->
         task {
             let! id = newId desk
-            use! reloaded = start space clock FormatLevel.Highest dayMs
+            use! reloaded = start space clock dayMs
             do! expect reloaded id [ 5, retry; 5, accepted ]
         })
 

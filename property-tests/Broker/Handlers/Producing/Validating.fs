@@ -397,36 +397,4 @@ let tests =
                 Expect.equal refused.ErrorCode ErrorCode.InvalidConfig "code"
                 Expect.stringContains refused.ErrorMessage (fst framed) "remedy"
             })
-
-        testCaseTask "validation needs format level 2, since older brokers would store every record" (fun () ->
-            task {
-                let! desk =
-                    Desk.Open(
-                        options =
-                            ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092, NewClusterLevel = 1)
-                    )
-
-                let! refused = create desk framed
-                Expect.stringContains refused.ErrorMessage "tansu cluster upgrade" "creating"
-                let! _ = desk.Create("users", 1, [])
-
-                let config =
-                    IncrementalAlterConfigsRequest.AlterableConfig(Name = fst framed, Value = "true")
-
-                let resource =
-                    IncrementalAlterConfigsRequest.AlterConfigsResource(
-                        ResourceType = 2y,
-                        ResourceName = "users",
-                        Configs = [| config |]
-                    )
-
-                let! altered =
-                    desk.Ask<_, IncrementalAlterConfigsResponse>(
-                        IncrementalAlterConfigsRequest(Resources = [| resource |]),
-                        1
-                    )
-
-                Expect.stringContains altered.Responses[0].ErrorMessage "tansu cluster upgrade" "altering"
-                do! close desk
-            })
     ]

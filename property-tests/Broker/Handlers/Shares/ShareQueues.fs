@@ -118,27 +118,6 @@ let private members =
                 let! joined = GroupRequests.join node (GroupRequests.joinRequest "g" "") 3
                 Expect.equal joined.ErrorCode ErrorCode.InconsistentGroupProtocol "JoinGroup"
             })
-
-        testCaseTask "format level 1 refuses share groups, and says what to do" (fun () ->
-            task {
-                let options =
-                    ClusterOptions(AdvertisedHost = "localhost", AdvertisedPort = 9092, NewClusterLevel = 1)
-
-                let! desk = Desk.Open(options = options)
-
-                let request =
-                    ShareGroupHeartbeatRequest(GroupId = "g", MemberId = "a", SubscribedTopicNames = [| "t" |])
-
-                let! beaten = desk.Ask<_, ShareGroupHeartbeatResponse>(request, 1)
-                Expect.equal beaten.ErrorCode ErrorCode.UnsupportedVersion "heartbeat"
-                Expect.stringContains beaten.ErrorMessage "tansu cluster upgrade" "remedy"
-
-                let! altered =
-                    desk.Ask<_, AlterShareGroupOffsetsResponse>(AlterShareGroupOffsetsRequest(GroupId = "g"), 0)
-
-                Expect.equal altered.ErrorCode ErrorCode.UnsupportedVersion "offsets"
-                do! (desk :> IAsyncDisposable).DisposeAsync()
-            })
     ]
 
 let private locks =

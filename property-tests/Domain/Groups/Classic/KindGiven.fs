@@ -56,8 +56,6 @@ let expiresSince (entry: int64) memberId =
 let expires memberId (world: World) =
     expiresSince (groupOf world).Members[memberId].SeenAtEntry memberId world
 
-let atLevel level (world: World) = { world with Shard = { world.Shard with Level = level } }
-
 /// TxnOffsetCommit of producer 7 in its first transaction, which names no member.
 let pendingCommit (offsets: OffsetToCommit list) : TransactionalCommit = {
     MemberId = ""

@@ -83,15 +83,11 @@ let private leaving = [
 
             Expect.equal (world.Reply, memberIds world) (MembersLeft [| refusal |], rest) $"{memberId} as {instanceId}"
 
-    testCase "members that have left cannot join again with their new ids, from format level 2"
+    testCase "members that have left cannot join again with their new ids"
     <| fun () ->
         let first, second = handedOut startMs, handedOut startMs
-
-        for level, back in [ 1, [ first ]; 2, [] ] do
-            let world =
-                stable [ first; second ] |> atLevel level |> leaves first |> leaves second
-
-            Expect.equal (world |> rejoins first |> memberIds) back $"level {level}"
+        let world = stable [ first; second ] |> leaves first |> leaves second
+        Expect.isEmpty (world |> rejoins first |> memberIds) "the members"
 ]
 
 let private otherKinds = [

@@ -11,7 +11,7 @@ let private reset = ask (ResetAndRejoin [| offset 1 0 5L |])
 
 let tests =
     testList "the limits of a reset" [
-        testCase "it is refused for a share group, for a deleted topic, and for members at format level 1"
+        testCase "it is refused for a share group and for a deleted topic"
         <| fun () ->
             sharing () |> reset |> refusedWith _.IsWrongGroupType
 
@@ -20,8 +20,7 @@ let tests =
             |> reset
             |> refusedWith _.IsUnknownTopicId
 
-            alone |> atLevel 1 |> reset |> refusedWith _.IsFormatLevelTooLow
-            alone |> atLevel 2 |> reset |> expectOffsets [ 5L ]
+            alone |> reset |> expectOffsets [ 5L ]
 
         testCase "it does not touch a transaction in other partitions"
         <| fun () ->

@@ -283,7 +283,7 @@ let private members = [
         |> ask (Leave [| { MemberId = ""; InstanceId = "i" } |])
         |> expectMembers 3 []
 
-    testCase "a full group, an invalid first heartbeat and format level 1 are refused"
+    testCase "a full group and an invalid first heartbeat are refused"
     <| fun () ->
         { alone with Settings = { GroupSettings.Default with MaxSize = 1 } }
         |> beats (entering "b")
@@ -300,10 +300,6 @@ let private members = [
                 { entering "a" with ConsumerHeartbeat.Owned = None }
             ] do
             nothing |> beats beat |> refusedWith _.IsInvalidRequest
-
-        { nothing with Shard = { Shard.initial with Level = 1 } }
-        |> beats (entering "a")
-        |> refusedWith _.IsFormatLevelTooLow
 ]
 
 let tests = testList "consumer groups" (rebalances @ epochs @ topics @ members)

@@ -31,7 +31,6 @@ let private ofStores = [ "check"; "backup"; "restore"; "fork"; "fork release"; "
 /// Each other command, with arguments that cannot be undone. The first one ends the history.
 let private irreversible = [
     "cluster set-history", "0 --execute"
-    "cluster upgrade", ""
     "cluster add-shards", "1"
     "transaction abort", "hanging"
     "group reset-offsets", "shop --topic orders --to-earliest --execute"
@@ -62,11 +61,11 @@ let private runWith environment (answer: string) (line: string) =
         { ExitCode = code; Output = string output; Error = string error }
     | other -> failtest $"{line}: {other}"
 
-/// Runs a test with a cluster at format level 2 that has something for each command to destroy.
+/// Runs a test with a cluster that has something for each command to destroy.
 let private withCluster name (body: (string -> string -> Ran) -> unit) =
     testCase name (fun () ->
         use scratch = new Scratch()
-        createAt 2 scratch.Store
+        createAt Tansu.Domain.FormatLevel.Highest scratch.Store
 
         use broker =
             startOn scratch scratch.Store [
@@ -109,7 +108,8 @@ let tests =
     testList "changes that cannot be undone" [
         testCase "every command is known to be harmless, or takes --dry-run and --execute" (fun () ->
             // ClusterFiles.fs tests the plan and the warnings of `apply`.
-            let guarded = "apply" :: ofStores @ List.map fst irreversible
+            // `cluster upgrade` changes only a cluster whose brokers all run an earlier release.
+            let guarded = "apply" :: "cluster upgrade" :: ofStores @ List.map fst irreversible
             let all = Parsing.commands ()
             Expect.isEmpty (all |> List.except harmless |> List.except guarded) "commands that need a verdict"
 

@@ -14,11 +14,11 @@ open Tansu.PropertyTests.CommandLine.HistoryRig
 open Tansu.PropertyTests.Waiting
 
 /// A broker with a lake and a registry, on a new store of a format level.
-type private Scene(level: int) =
+type private Scene() =
     let scratch = new Scratch()
     let lake = $"{scratch.Path}/lake"
 
-    do createAt level scratch.Store
+    do createAt Tansu.Domain.FormatLevel.Highest scratch.Store
 
     let broker =
         startOn scratch scratch.Store [
@@ -131,14 +131,13 @@ let private upserting (scene: Scene) =
 
 let tests =
     testList "topics with tables come back" [
-        for level in [ 2; 3 ] do
-            testCase $"each record stays one row at format level {level}" (fun () ->
-                use scene = new Scene(level)
-                List.iter (appending scene) [ "iceberg"; "delta"; "parquet" ]
-                upserting scene)
+        testCase "each record stays one row" (fun () ->
+            use scene = new Scene()
+            List.iter (appending scene) [ "iceberg"; "delta"; "parquet" ]
+            upserting scene)
 
         testCase "another name keeps the subject for validation and for columns" (fun () ->
-            use scene = new Scene(3)
+            use scene = new Scene()
             let registry = scene.Register "checked-value"
             scene.Register "plain-value" |> ignore
             scene.Do "topic create checked --config confluent.value.schema.validation=true"
@@ -154,7 +153,7 @@ let tests =
             Expect.equal (scene.Column("plain2", "delta", "n")) [ "7" ] "the column")
 
         testCase "a deleted topic's last commit of plain files is completed" (fun () ->
-            use scene = new Scene(3)
+            use scene = new Scene()
             scene.Create("t", "parquet", "")
 
             let filesAfter line =
@@ -171,7 +170,7 @@ let tests =
             until "the file is published" (fun () -> File.Exists file && not (File.Exists staged)))
 
         testCase "an erasure names the tables that have rows of deleted records" (fun () ->
-            use scene = new Scene(3)
+            use scene = new Scene()
 
             for topic in [ "cut"; "gone"; "whole" ] do
                 scene.Create(topic, "iceberg", "")
