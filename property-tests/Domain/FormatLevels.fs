@@ -33,12 +33,12 @@ let tests =
             ]
 
             (AddSchemaLog, RaiseClusterLevel(FormatLevel.Highest, false), idle)
-            |> expectRaised (fun level -> CatalogDecider(catalogSettings, level)) ClusterLevelRaised
+            |> expectRaised (fun level -> CatalogDecider(catalogSettings, level) :> IDecider<_, _, _, _>) ClusterLevelRaised
 
         testCase "a shard rises with its first change, or on a request for any level"
         <| fun () ->
             (RaiseShardEpoch 7L, RaiseShardLevel 2, [ ForgetExpired ])
-            |> expectRaised (fun level -> ShardDecider(shardSettings, level)) ShardLevelRaised
+            |> expectRaised (fun level -> ShardDecider(shardSettings, level) :> IDecider<_, _, _, _>) ShardLevelRaised
 
         testCase "a request for another level is rejected"
         <| fun () ->

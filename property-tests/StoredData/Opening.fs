@@ -232,8 +232,7 @@ let private opens (kept: Kept) =
             home.Clear()
         })
 
-/// Compares the values of a site's store, fork and backup. Then goes on with its tables and its recovery
-/// window.
+/// Compares the values of a site's store, fork and backup. Then goes on with its tables and recovery window.
 let private opensSite (kept: Kept) =
     testCaseTask $"the site of {kept.Version} has every value that it had, and is used" (fun () ->
         task {
@@ -355,7 +354,8 @@ let private startUntil (appends: int) (isTooOld: bool) (kept: Kept) (home: Home)
 let private survivesCrashes (kept: Kept) =
     testCaseTask $"{kept.Name} of {kept.Version} is raised, whichever write a crash has prevented" (fun () ->
         task {
-            let mutable appends, hasCrashed = 0, true
+            let mutable appends = 0
+            let mutable hasCrashed = true
 
             while hasCrashed do
                 let! home = copy kept
@@ -376,7 +376,6 @@ let private staysUntouched (kept: Kept) =
             let! home = copy kept
             use scratch = new EndToEnd.RealBroker.Scratch()
             use program = new Brokers.Program(EndToEnd.RealBroker.tansu, home, 1)
-
             let before = logFiles home.Engine
 
             for arguments in

@@ -290,7 +290,9 @@ let private upgrade (firstLevel: int) (kind: string) =
         let! dump = newer.Run [ "dump"; "--storage-engine"; home.Engine ]
 
         if firstLevel = 1 then
-            Expect.isFalse (dump.output.Contains "salt=") "a dump hides the keys"
+            Expect.isTrue
+                (dump.output.Contains "(hidden)" && not (dump.output.Contains "salt="))
+                "a dump hides the keys"
 
         let third = launch older securedPort
         use _ = third.Real

@@ -72,12 +72,12 @@ let private mend (value: obj) : obj =
                 ReplicationFactor = 1 + topic.ReplicationFactor % Catalog.MaxReplicationFactor
         }
     | :? QuotaEntity as entity when entity = ClientQuota.nobody -> box { entity with Ip = ValueSome DefaultName }
-    | :? CatalogEvent as event when event.IsClusterLevelRaised -> ClusterLevelRaised Formfitted.Highest
+    | :? CatalogEvent as event when event.IsClusterLevelRaised -> ClusterLevelRaised FormatLevel.Highest
     | :? CatalogEvent as event ->
         match event with
         | TopicCreated topic -> TopicCreated(bareTopic topic)
         | _ -> value
-    | :? ShardEvent as event when event.IsShardLevelRaised -> ShardLevelRaised Formfitted.Highest
+    | :? ShardEvent as event when event.IsShardLevelRaised -> ShardLevelRaised FormatLevel.Highest
     | :? ChunksReplaced as replaced ->
         // A compactor writes only segments. A restored partition gets data objects too.
         let isStored (chunk: Chunk) =
@@ -281,7 +281,7 @@ let private formsOfLevel1 = [
 
 let tests =
     testList "stored values" [
-        for level in Formfitted.Lowest .. Formfitted.Highest do
+        for level in FormatLevel.Lowest .. FormatLevel.Highest do
             // A log keeps its level until its first change, and may get a snapshot before.
             testCase $"a shard's snapshot keeps every field at level {level}"
             <| fun () ->
@@ -358,7 +358,7 @@ let tests =
         testCase "an entry of a higher level is refused with the version that reads it"
         <| fun () ->
             use writer = new KafkaWriter()
-            writer.WriteInt16(int16 Formfitted.Highest + 1s)
+            writer.WriteInt16(int16 FormatLevel.Highest + 1s)
             writer.WriteString("7.1.0", true)
             let codec = EntryCodec(shardCodec, "shard-0")
 

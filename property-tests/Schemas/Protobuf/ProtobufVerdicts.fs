@@ -73,6 +73,19 @@ let private unlessRefused (action: unit -> 'a) =
     with :? SchemaException ->
         None
 
+/// Whether a schema has an edition, an unknown import, or an undeclared option, which its descriptor lacks.
+let private hasOnlyInText (schema: Schema) (ofDescriptor: Schema) =
+    let fileOf (one: Schema) = (one :?> Tansu.Schemas.Protobuf.ProtobufSchema).File
+
+    let rec optionsIn (declaration: Tansu.Schemas.Protobuf.Declaration) : int =
+        declaration.OptionTexts.Length + Seq.sumBy optionsIn declaration.Children
+
+    let file = fileOf schema
+
+    file.Edition > 0
+    || file.Imports.Exists(fun import -> isNull import.File)
+    || optionsIn file > optionsIn (fileOf ofDescriptor)
+
 let private testsOf (name: string) =
     testList name [
         test "the text and protoc's descriptor have the text that is stored" {
@@ -123,13 +136,8 @@ let private testsOf (name: string) =
                         Convert.ToBase64String(change random descriptor)
                     ] do
                     for schema in Option.toList (unlessRefused (fun () -> parse changed)) do
-                        // A descriptor has no undeclared options, and no unknown imports.
                         let again = parse schema.SerializedText
-
-                        let mayDiffer =
-                            Text.RegularExpressions.Regex.IsMatch(schema.Text, @"import |edition|\(")
-
-                        Expect.isTrue (mayDiffer || again.IsStoredAs schema.Text) changed
+                        Expect.isTrue (hasOnlyInText schema again || again.IsStoredAs schema.Text) changed
                         Expect.isEmpty (again.ProblemsReading schema) changed
                         Expect.equal (parse schema.Text).Text schema.Text changed
                         Expect.equal (parse schema.NormalText).NormalText schema.NormalText changed
