@@ -16,8 +16,10 @@ let private expectRaised (rulesAt: int -> IDecider<_, _, _, _>) raised (changing
 
     for level in FormatLevel.Lowest .. FormatLevel.Highest - 1 do
         for command in [ changing; asking ] do
-            let usual = eventsAt FormatLevel.Highest command
-            Expect.equal (eventsAt level command) [| raised FormatLevel.Highest; yield! usual |] $"level {level}"
+            let expected =
+                Array.append [| raised FormatLevel.Highest |] (eventsAt FormatLevel.Highest command)
+
+            Expect.equal (eventsAt level command) expected $"level {level}"
 
         for command in idle do
             Expect.isEmpty (eventsAt level command) $"no change at level {level}"

@@ -251,25 +251,19 @@ let private opensSite (kept: Kept) =
             home.Clear()
         })
 
-/// Lists the entries and snapshots of a directory with their hashes.
-let private logFiles (url: string) = [
-    for pattern in [ "*.log"; "snapshot-*" ] do
-        for file in
-            Directory.GetFiles(Uri(url).LocalPath, pattern, SearchOption.AllDirectories)
-            |> Array.sort -> file, Convert.ToHexString(Security.Cryptography.SHA256.HashData(File.ReadAllBytes file))
-]
-
 /// Compares the values of each store of a pair, and then continues the pair.
 let private opensPair (kept: Kept) (pair: Pairs.Pair) =
     testCaseTask $"{kept.Name} of {kept.Version} has every value that it had, and continues" (fun () ->
         task {
             let! home, (_, logs) = readCopy kept
             let clock = clockOf kept.Expected.WrittenUntilMs
-            let before = logFiles pair.Passive
-            let! lines = Pairs.pairLines pair (serveAt clock) kept.Expected.WrittenUntilMs
-            Expect.equal (logFiles pair.Passive) before "a broker that only reads a store does not raise it"
-            compare kept.Expected.Lines (logs @ lines)
             use program = new Brokers.Program(EndToEnd.RealBroker.tansu, home, 1)
+            let dump = [ "dump"; "--storage-engine"; pair.Passive ]
+            let! before = program.Run dump
+            let! lines = Pairs.pairLines pair (serveAt clock) kept.Expected.WrittenUntilMs
+            let! after = program.Run dump
+            Expect.equal (after.exitCode, after.output) (0, before.output) "a broker that only reads appends nothing"
+            compare kept.Expected.Lines (logs @ lines)
             do! Pairs.resume pair clock (serveAt clock) program
             home.Clear()
         })
@@ -369,6 +363,14 @@ let private survivesCrashes (kept: Kept) =
 
             Expect.isGreaterThan appends 2 "crashes before and between the rises"
         })
+
+/// Lists the entries and snapshots of a directory with their hashes.
+let private logFiles (url: string) = [
+    for pattern in [ "*.log"; "snapshot-*" ] do
+        for file in
+            Directory.GetFiles(Uri(url).LocalPath, pattern, SearchOption.AllDirectories)
+            |> Array.sort -> file, Convert.ToHexString(Security.Cryptography.SHA256.HashData(File.ReadAllBytes file))
+]
 
 let private staysUntouched (kept: Kept) =
     testCaseTask $"{kept.Name} of {kept.Version} is not raised by a check, a dump or a backup" (fun () ->
