@@ -132,7 +132,7 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
     /// <summary>The plan of a change that only the history of a Tansu cluster can undo.</summary>
     private async Task<ChangePlan> UnlessKeptAsync(string action, string lost)
     {
-        long? lengthMs = await FeaturesAsync(ofAllBrokers: false) is [{ FormatLevel: < HistoryRules.Level }]
+        long? lengthMs = await FeaturesAsync(ofAllBrokers: false) is [{ FormatLevel: 0 }]
             ? 0
             : (await UnlessRefusedAsync(_operations.RunAsync(new ReadHistoryLength(), cancellationToken)))?.LengthMs;
         return lengthMs switch
