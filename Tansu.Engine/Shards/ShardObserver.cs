@@ -65,7 +65,7 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
         reader.Note(entryNumber, events);
         if (!_knowsLastBatches && Current?.Invoke() is { } current)
         {
-            // This entry may displace batches that only a snapshot has told of.
+            // The entry may displace batches that only a snapshot has told of.
             RecentBatches?.Add(current.State, current.TimeMs);
             _knowsLastBatches = true;
         }

@@ -35,7 +35,9 @@ let tests =
             ]
 
             (AddSchemaLog, RaiseClusterLevel(FormatLevel.Highest, false), idle)
-            |> expectRaised (fun level -> CatalogDecider(catalogSettings, level) :> IDecider<_, _, _, _>) ClusterLevelRaised
+            |> expectRaised
+                (fun level -> CatalogDecider(catalogSettings, level) :> IDecider<_, _, _, _>)
+                ClusterLevelRaised
 
         testCase "a shard rises with its first change, or on a request for any level"
         <| fun () ->

@@ -75,7 +75,8 @@ let private unlessRefused (action: unit -> 'a) =
 
 /// Whether a schema has an edition, an unknown import, or an undeclared option, which its descriptor lacks.
 let private hasOnlyInText (schema: Schema) (ofDescriptor: Schema) =
-    let fileOf (one: Schema) = (one :?> Tansu.Schemas.Protobuf.ProtobufSchema).File
+    let fileOf (one: Schema) =
+        (one :?> Tansu.Schemas.Protobuf.ProtobufSchema).File
 
     let rec optionsIn (declaration: Tansu.Schemas.Protobuf.Declaration) : int =
         declaration.OptionTexts.Length + Seq.sumBy optionsIn declaration.Children
