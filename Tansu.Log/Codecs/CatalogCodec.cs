@@ -419,7 +419,7 @@ public sealed class CatalogCodec(CatalogSettings settings) : ILogCodec<CatalogSt
     private (int FirstShard, int ReplicationFactor) FromStoredShard(int firstShard, int factor) =>
         factor == 0 ? LevelOneCodec.FromStoredShard(firstShard, settings.ShardCount) : (firstShard, factor);
 
-    private CatalogSnapshot.Topic ToStored(Topic topic, bool beingRemoved) => new()
+    private static CatalogSnapshot.Topic ToStored(Topic topic, bool beingRemoved) => new()
     {
         TopicId = topic.Id.Value,
         Name = topic.Name,
