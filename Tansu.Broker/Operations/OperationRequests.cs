@@ -25,21 +25,26 @@ internal sealed class OperationRequests(
     public async Task<DescribeConfigsResponse?> TryDescribeAsync(
         RequestContext context, DescribeConfigsRequest request)
     {
-        if (request.Resources is not [{ ResourceType: OperationForm.OperationType } one])
+        if (request.Resources is not [{ ResourceType: OperationForm.OperationType or OperationForm.TablesType } one])
         {
             return null;
         }
 
+        var isPoll = one.ResourceType == OperationForm.TablesType;
         var (answer, error) = await AnswerAsync(
             ServiceFor(context, mayStartChange: false),
-            () => OperationForm.CallOf(one.ResourceName, one.ConfigurationKeys));
+            () => isPoll
+                ? new(new ListTables(), Guid.Empty)
+                : OperationForm.CallOf(one.ResourceName, one.ConfigurationKeys));
         var result = new DescribeConfigsResponse.DescribeConfigsResult
         {
             ErrorCode = error?.Code ?? ErrorCode.None,
             ErrorMessage = error?.Message,
             ResourceType = one.ResourceType,
             ResourceName = one.ResourceName,
-            Configs = answer is null ? [] : OperationForm.ItemsOf(answer),
+            Configs = answer is null ? []
+                : isPoll ? OperationForm.ItemsOf((TableStatus[])answer.Report!)
+                : OperationForm.ItemsOf(answer),
         };
         return new() { Results = [result] };
     }

@@ -12,6 +12,9 @@ internal static class OperationForm
     /// <summary>The type of the resource. Kafka's own types are powers of two.</summary>
     public const sbyte OperationType = 89;
 
+    /// <summary>The resource type that lists the tables, one in each item, for scripts that poll them.</summary>
+    public const sbyte TablesType = 87;
+
     /// <summary>A string of the protocol has at most 32,767 bytes, and a character takes up to three.</summary>
     private const int ItemCharacters = 10_000;
 
@@ -45,6 +48,10 @@ internal static class OperationForm
         var read = report == "" && step is not null ? null : OperationJson.Read(report, operation.ReportType);
         return new(read is DumpPage page ? page with { Text = string.Concat(ValuesOf(items, "text")) } : read, step);
     }
+
+    /// <summary>Writes the answer to a resource of <see cref="TablesType"/>.</summary>
+    public static Item[] ItemsOf(TableStatus[] tables) =>
+        Array.ConvertAll(tables, static table => new Item { Name = "table", Value = OperationJson.Write(table) });
 
     /// <summary>Cuts JSON or a dump. Both have surrogates escaped, so no cut divides a pair.</summary>
     private static IEnumerable<string> Pieces(string text) =>

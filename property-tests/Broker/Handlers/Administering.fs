@@ -277,6 +277,13 @@ let private configs =
                 Expect.equal [ for one in filtered.Configs -> one.Name ] [ "segment.ms" ] "only what was asked for"
             })
 
+        deskTest "have a resource type that polls the tables, and none of the other early ones" (fun desk ->
+            task {
+                for resourceType in 84y .. 88y do
+                    let! result = describe desk resourceType "" [| "table" |]
+                    Expect.equal (result.ErrorCode = ErrorCode.None) (resourceType = 87y) $"type {resourceType}"
+            })
+
         deskTest "of this broker are described, of others not" (fun desk ->
             task {
                 let! own = describe desk brokerResource "1" null
