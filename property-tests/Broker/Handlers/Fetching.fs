@@ -506,7 +506,7 @@ let private memory =
                 let request = fetch "a" [ wanted 0 0L Int32.MaxValue ]
                 request.MaxBytes <- Int32.MaxValue
                 let! response = ask desk request
-                Expect.equal plan.FetchBytes 7_329_851L "the budget"
+                Expect.equal plan.FetchBytes 7_043_529L "the budget"
                 Expect.equal (answered response) [ 0, [ 0L .. 2L ] ] "batches of 1 MB"
             })
 

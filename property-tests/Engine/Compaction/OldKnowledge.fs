@@ -114,6 +114,7 @@ let private aged configs (keys: int list) (pair: Pair) =
 
 let private expiring = [ "retention.ms", string minute ]
 let private compacting = [ "cleanup.policy", "compact" ]
+let private rolling = ("segment.ms", string minute) :: compacting
 
 /// A step that destroys, and a change that keeps the same thing.
 type private Case = { Name: string; Prepare: Pair -> unit; Change: CatalogCommand; Observe: Pair -> int64 list }
@@ -125,8 +126,8 @@ let private cases = [
     ofRecords "a deleted override" (aged expiring [ 1; 2 ]) (alter (DeleteConfig "retention.ms"))
     ofRecords "retention.bytes" (aged [ "retention.bytes", "1" ] [ 1; 2; 3 ]) (setting "retention.bytes" "-1")
     ofRecords "a policy without delete" (aged expiring [ 1; 2 ]) (setting "cleanup.policy" "compact")
-    ofRecords "a policy without compact" (aged compacting [ 1; 1; 1 ]) (setting "cleanup.policy" "delete")
-    ofRecords "min.compaction.lag.ms" (aged compacting [ 1; 1; 1 ]) (setting "min.compaction.lag.ms" (string day))
+    ofRecords "a policy without compact" (aged rolling [ 1; 1; 1 ]) (setting "cleanup.policy" "delete")
+    ofRecords "min.compaction.lag.ms" (aged rolling [ 1; 1; 1 ]) (setting "min.compaction.lag.ms" (string day))
     ofRecords "a new table" (aged expiring [ 1; 2 ]) (setting "tansu.lake" "iceberg")
 
     ofRecords
@@ -225,7 +226,7 @@ let private ofPasses = [
             atEachAppend ignore pass case)
 
     testCase "segment.ms: the shard refuses a plan from before the change" (fun () ->
-        let prepare = aged (("segment.ms", string minute) :: compacting) [ 1; 1; 1 ]
+        let prepare = aged rolling [ 1; 1; 1 ]
         atEachAppend ignore pass (ofRecords "segment.ms" prepare (setting "segment.ms" (string day))))
 
     for case in [ cases[0]; cases[4] ] do
