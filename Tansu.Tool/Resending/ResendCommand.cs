@@ -53,7 +53,7 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
             await using var client = Clients.ClientOf(settings, version);
             using var registry = RecordFilter.NeedsDecoder(task.Selection) ? Registries.ClientOf(settings) : null;
             var decoder = RecordFilter.DecoderOf(task.Selection, registry, client, TextWriter.Null);
-            await using var writer = new ResendWriter(client);
+            await using var writer = new IdempotentWriter(client);
             var hash = task.Partitioner is { } name ? KeyHash.Named(name) : null;
             var resender = new Resender(client, writer.WriteAsync, (topic, count) =>
                 new(client, topic, count, hash ?? KeyHash.Java, checks: hash is null))

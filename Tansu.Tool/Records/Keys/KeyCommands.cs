@@ -3,7 +3,6 @@ using System.Text;
 using Tansu.Client;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
-using Tansu.Tool.Resending;
 using Tansu.Tool.Schemas;
 using Tansu.Tool.Terminal;
 
@@ -15,7 +14,8 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
     /// <summary>The offsets of each partition in the first round. Each further round has four times more.</summary>
     private const int FirstWindow = 1024;
 
-    private const int BatchRecords = 100;
+    /// <summary>Room for the header of a batch or of a tombstone, in bytes.</summary>
+    private const int HeaderBytes = 128;
 
     private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(2);
 
@@ -46,7 +46,7 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
             var left = _lookup.Found.FirstOrDefault(static one => one.HasValue);
             output.Fail(Newest is null ? Missing(0)
                 : $"the key was deleted in {Place(Newest)}" + (left is null ? ""
-                    : $", but an older value remains in {Place(left)}; `tansu cat delete` deletes it"));
+                    : $", but has a value with no later timestamp in {Place(left)}; see `tansu cat consume --key`"));
             return;
         }
 
@@ -66,10 +66,14 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
     {
         var token = CancellationToken.None;
         var partitions = await new TypedNames(client, TextWriter.Null).PartitionsAsync([task.KeyTopic], [], token);
-        if (!(await TopicLimits.ReadAsync(client, task.KeyTopic, token)).MayBeCompacted)
+        var limits = await TopicLimits.ReadAsync(client, task.KeyTopic, token);
+        if (!limits.IsCompacted)
         {
-            output.Fail($"topic {task.KeyTopic} is not compacted, so a tombstone deletes nothing; see "
-                + "`tansu topic delete-records`");
+            output.Fail(limits.MayBeCompacted
+                ? $"cannot read the configuration of topic {task.KeyTopic}, and a tombstone deletes nothing unless it "
+                    + "is compacted; the command needs the ACL DescribeConfigs"
+                : $"topic {task.KeyTopic} is not compacted, so a tombstone deletes nothing; see "
+                    + "`tansu topic delete-records`");
             return;
         }
 
@@ -83,8 +87,10 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
             return;
         }
 
-        await using var writer = new ResendWriter(client);
-        var batches = live.GroupBy(static one => one.Partition).SelectMany(static some => some.Chunk(BatchRecords));
+        await using var writer = new IdempotentWriter(client);
+        var recordBytes = HeaderBytes + live.Select(static one => one.Key.Length).DefaultIfEmpty().Max();
+        var batchRecords = Math.Clamp((limits.MaxMessageBytes - HeaderBytes) / recordBytes, 1, 100);
+        var batches = live.GroupBy(static one => one.Partition).SelectMany(some => some.Chunk(batchRecords));
         await writer.WriteAsync(task.KeyTopic, [.. batches.Select(BatchOf)]);
         Report(ifExists);
     }
@@ -178,6 +184,7 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
                 ShowProgress(read += fetched.Offsets, total);
             }
 
+            _lookup.MatchByDefaults();
             ends = all.ToDictionary(static one => one, one => Math.Min(ends[one], from[one]));
 
             // Only a record with a later timestamp can replace a value, and the brokers know where those begin.

@@ -41,6 +41,9 @@ internal sealed class KeyLookup(WantedKey[] keys)
     private readonly Dictionary<(int Wanted, int Partition, string Key), FoundKey> _found = [];
     private readonly Dictionary<string, string> _similar = [];
 
+    /// <summary>The last records whose keys have only some of a wanted key's fields.</summary>
+    private readonly Dictionary<(int Partition, string Key), (FoundKey Last, JsonElement Json)> _shorter = [];
+
     /// <summary>Called before a schema encodes a text of some length, so that the console can count memory.</summary>
     public Action<Schema, int>? OnEncode { get; init; }
 
@@ -75,6 +78,12 @@ internal sealed class KeyLookup(WantedKey[] keys)
         {
             var (equal, similar) = _bySchema.TryGetValue(schema, out var known) ? known : Index(schema);
             matches = matches.Concat(equal[Canonical(decoded)]);
+            if (!matches.Any() && similar.Contains(Canonical(decoded))
+                && !(_shorter.TryGetValue((partition, stored), out var other) && other.Last.Offset >= record.Offset))
+            {
+                _shorter[(partition, stored)] = (FoundOf(-1, partition, record), decoded);
+            }
+
             if (record.Value is not null && _similar.Count < MaxSimilarKeys && !matches.Any()
                 && similar.Contains(Canonical(decoded, FieldNames.Contains)))
             {
@@ -86,12 +95,30 @@ internal sealed class KeyLookup(WantedKey[] keys)
         {
             if (!_found.TryGetValue((wanted, partition, stored), out var last) || last.Offset < record.Offset)
             {
-                _found[(wanted, partition, stored)] = new(
-                    wanted, partition, record.Offset, record.TimestampMs, record.Value is not null, key.ToArray(),
-                    SchemaHeadersOf(record));
+                _found[(wanted, partition, stored)] = FoundOf(wanted, partition, record);
             }
         }
     }
+
+    /// <summary>Finds keys of older schemas that equal a wanted one, given the defaults of a newer one.</summary>
+    public void MatchByDefaults()
+    {
+        foreach (var ((partition, stored), (last, json)) in _shorter)
+        {
+            foreach (var (schema, (equal, _)) in _bySchema)
+            {
+                foreach (var wanted in AsStored(schema, json) is { } full ? equal[Canonical(full)] : [])
+                {
+                    _found[(wanted, partition, stored)] = last with { Wanted = wanted };
+                    _similar.Remove(json.GetRawText());
+                }
+            }
+        }
+    }
+
+    private static FoundKey FoundOf(int wanted, int partition, in Record record) => new(
+        wanted, partition, record.Offset, record.TimestampMs, record.Value is not null,
+        record.Key.GetValueOrDefault().ToArray(), SchemaHeadersOf(record));
 
     private static RecordHeader[] SchemaHeadersOf(in Record record) =>
     [

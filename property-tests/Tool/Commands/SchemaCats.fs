@@ -128,6 +128,12 @@ let private deletions (scene: Scene) =
 
         Expect.equal (List.sort (List.ofSeq last.Values)) [ ""; ""; "kept"; "kept" ] $"{topic}: by stored bytes"
 
+        if not (isNull zone) then
+            Expect.equal (delete $"{{\"zone\":\"{zone}\",\"id\":\"b\"}}") "" "a key with its default"
+            let older = scene.Cat($"get {topic} {{\"id\":\"b\"}} --registry {scene.Url}", "")
+            Expect.stringContains older.Error "the key was deleted" "the newer encoding"
+            Expect.isFalse (older.Error.Contains "has a value") "the older encoding"
+
     scene.Cat("produce k-avsc --json -p 0", "{'keyBase64':'AAAAAGMC','value':'v'}")
     |> ignore
 

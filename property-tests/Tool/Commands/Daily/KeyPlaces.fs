@@ -154,7 +154,7 @@ let private lookups (user: User, bootstrap: string) =
         let remains =
             value = "null" && List.exists (fun (_, _, value, _) -> value <> "null") last
 
-        Expect.equal (ran.Error.Contains "an older value remains") remains ran.Error
+        Expect.equal (ran.Error.Contains "but has a value") remains ran.Error
 
     let before = live user "t"
     let deleted = List.take 12 keys
@@ -173,6 +173,20 @@ let private lookups (user: User, bootstrap: string) =
 
     user.Run "topic create plain"
     Expect.stringContains (run bootstrap (words "cat delete plain k")).Result.Error "is not compacted" "no effect"
+
+    let many = [ for number in 1..150 -> $"a-key-that-is-as-long-as-a-uuid-{number}" ]
+    user.Run "topic create small -p 1 -c cleanup.policy=compact -c max.message.bytes=2000"
+    write user "small" "v" many |> ignore
+    let ran = (run bootstrap (words "cat delete small" @ many)).Result
+    Expect.equal (ran.ExitCode, live user "small") (0, []) ran.Error
+
+let private withoutConfigs (user: User, bootstrap: string) =
+    user.Run "topic create t"
+    write user "t" "v" [ "k" ] |> ignore
+    user.Run "acl create ANONYMOUS --topic t --producer --consumer --group g"
+    let ran = (run bootstrap (words "cat delete t k")).Result
+    Expect.equal ran.ExitCode 1 ran.Output
+    Expect.stringContains ran.Error "needs the ACL DescribeConfigs" "the remedy"
 
 let private transactions (user: User, bootstrap: string) =
     create user "t"
@@ -236,6 +250,7 @@ let tests =
                 Tier.ci, "a topic of another hash is rejected with the partitioner that fits", hashes
                 Tier.ci, "-P places keys as kcat does", asKcat
                 Tier.ci, "cat get and cat delete find keys in any partition", lookups
+                Tier.ci, "cat delete rejects a topic whose cleanup policy it may not read", withoutConfigs
                 Tier.all, "a quota does not hide the topic's hash", underQuota
                 Tier.all, "cat delete waits for open transactions, and ignores aborted ones", transactions
             ] do

@@ -1,13 +1,13 @@
 using Tansu.Client;
 
-namespace Tansu.Tool.Resending;
+namespace Tansu.Tool.Records;
 
-/// <summary>Writes the batches of `tansu cat resend`, with an idempotent producer for each topic.</summary>
-internal sealed class ResendWriter(KafkaClient client) : IAsyncDisposable
+/// <summary>Writes finished batches, with an idempotent producer for each topic.</summary>
+internal sealed class IdempotentWriter(KafkaClient client) : IAsyncDisposable
 {
     private readonly Dictionary<string, RecordProducer> _producers = [];
 
-    /// <summary>Writes as a <see cref="BatchWriter"/>. It ignores a stop, since resuming needs each outcome.</summary>
+    /// <summary>Writes batches and awaits them. It ignores a stop, since resuming needs each outcome.</summary>
     public async Task WriteAsync(string topic, ProducerBatch[] batches)
     {
         if (!_producers.TryGetValue(topic, out var producer))
