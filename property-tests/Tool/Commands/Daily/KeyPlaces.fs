@@ -183,7 +183,8 @@ let private lookups (user: User, bootstrap: string) =
 let private withoutConfigs (user: User, bootstrap: string) =
     user.Run "topic create t"
     write user "t" "v" [ "k" ] |> ignore
-    user.Run "acl create ANONYMOUS --topic t --producer --consumer --group g"
+    let grant = words "acl create ANONYMOUS --topic t --producer --consumer --group g"
+    Expect.equal (run bootstrap grant).Result.ExitCode 0 "the first ACL"
     let ran = (run bootstrap (words "cat delete t k")).Result
     Expect.equal ran.ExitCode 1 ran.Output
     Expect.stringContains ran.Error "needs the ACL DescribeConfigs" "the remedy"
