@@ -54,9 +54,12 @@ internal sealed class Auditor(Cluster cluster, TimeSpan recordTimeout, ILogger l
         Log(actor, changes);
         try
         {
-            if (changes.Length > 0)
+            // Each change needs its own record for its undo. The last command counts those that the trail cannot hold.
+            for (var start = 0; start < Math.Min(changes.Length, Audit.MostOfArea); start += Audit.MostOfCommand)
             {
-                await cluster.SubmitAsync(CatalogCommand.NewRecordChanges(actor, changes, begunAtMs), recordTimeout);
+                var end = start + Audit.MostOfCommand;
+                var some = end < Math.Min(changes.Length, Audit.MostOfArea) ? changes[start..end] : changes[start..];
+                await cluster.SubmitAsync(CatalogCommand.NewRecordChanges(actor, some, begunAtMs), recordTimeout);
             }
         }
         catch (Exception failure) when (Errors.IsStoreAway(failure) || failure is EntryTooLargeException)

@@ -172,8 +172,11 @@ internal sealed class LagWatch
 
             var hasRecords = next < partition.HighWatermark;
             var position = TimeLag.observe(nowMs, next, commitMs, hasRecords ? one?.Position : null);
-            one ??= new(topic, shard, key) { Position = position };
-            one.Position = position;
+            one ??= new(topic, shard, key) { Position = position, Committed = offset };
+            one.Position = one.Committed != offset && one.Position.Next == next
+                ? TimeLag.passedDeleted(nowMs, position)
+                : position;
+            one.Committed = offset;
             one.Rank = rank;
             one.HasRecords = hasRecords;
             one.Due = hasRecords ? one.Due : null;

@@ -14,6 +14,9 @@ internal sealed class WatchedPosition(Topic topic, ClusterShard shard, TopicPart
 
     public required LagPosition Position { get; set; }
 
+    /// <summary>The committed offset in the last sample, which may be below the log start offset.</summary>
+    public long Committed { get; set; }
+
     /// <summary>The committed offset of a running group; null for a stopped one.</summary>
     public ExpiryPosition? Unread { get; set; }
 

@@ -26,6 +26,7 @@ internal sealed class AlterShareGroupOffsetsHandler(GroupAccess groups, TopicAcc
         var offsets = new List<(ShareOffset Offset, string Text)>();
         var responses = Array.ConvertAll(request.Topics, topic => Judge(context, topic, offsets));
         var command = GroupCommand.NewAskShare(ShareCommand.NewSetOffsets([.. offsets.Select(static one => one.Offset)]));
+        var begunAtMs = groups.NowMs;
         var (reply, error) = await ShareRequests.AskAsync(
             request.GroupId, () => shard.Groups.AskAsync(request.GroupId, command, groups.Settings.CoordinatorTimeout));
         if (reply is null)
@@ -34,7 +35,10 @@ internal sealed class AlterShareGroupOffsetsHandler(GroupAccess groups, TopicAcc
         }
 
         await groups.AuditAsync(
-            context, "reset offsets", offsets.Count > 0 ? [(request.GroupId, string.Join(", ", offsets.Select(static one => one.Text)))] : []);
+            context,
+            "reset offsets",
+            offsets.Count > 0 ? [(request.GroupId, string.Join(", ", offsets.Select(static one => one.Text)))] : [],
+            begunAtMs);
         return new AlterShareGroupOffsetsResponse { Responses = responses };
     }
 

@@ -7,7 +7,8 @@ using Tansu.Domain;
 namespace Tansu.Broker.Operations;
 
 /// <summary>Reads a page of the groups or of the transactional ids.</summary>
-internal sealed class CoordinatorListWork(BrokerAccess common, RequestContext context) : ListWork(common, context)
+internal sealed class CoordinatorListWork(BrokerAccess common, ISurveyor? surveyor, RequestContext context)
+    : ListWork(common, surveyor, context)
 {
     /// <summary>The topics by id; null for those that do not count as lag.</summary>
     private readonly Dictionary<Guid, Topic?> _counted = [];
@@ -33,6 +34,11 @@ internal sealed class CoordinatorListWork(BrokerAccess common, RequestContext co
     {
         var page = new NamePage<GroupRow>(read.After, read.Count, this);
         var listsAll = MayDescribe(ResourceType.Cluster, name: null);
+        if (read.WithFetches)
+        {
+            await AskFetchesAsync();
+        }
+
         await ScanGroupsAsync((id, group) =>
         {
             if (!page.Wants(id))
@@ -45,11 +51,15 @@ internal sealed class CoordinatorListWork(BrokerAccess common, RequestContext co
             if ((listsAll || mayDescribe) && (read.Topic is null || lag is not null))
             {
                 var (type, state) = (GroupKinds.typeName(group), GroupKinds.stateName(group));
-                page.Add(id, new(id, type, state, group.ProtocolType ?? "", lag, ReportOf(Uses.ofGroup(group))));
+                var use = ReportOf(Uses.ofGroup(group), AssignedTopics(group));
+                page.Add(id, new(id, type, state, group.ProtocolType ?? "", lag, use));
             }
         });
         return await page.FinishAsync(Context, static row => row);
     }
+
+    private IEnumerable<string> AssignedTopics(Group group) =>
+        Uses.assignedTopics(group).Select(id => TopicDirectory.Find(byId: true, id, name: null)?.Name).OfType<string>();
 
     private long? LagOf(Group group, string? onlyTopic)
     {

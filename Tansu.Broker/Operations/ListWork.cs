@@ -7,7 +7,8 @@ using Tansu.Engine;
 namespace Tansu.Broker.Operations;
 
 /// <summary>Reads a page of a list for one request. Any broker lists the whole cluster, with its archive.</summary>
-internal abstract class ListWork(BrokerAccess common, RequestContext context) : BrokerAccess(common)
+internal abstract class ListWork(BrokerAccess common, ISurveyor? surveyor, RequestContext context)
+    : BrokerAccess(common)
 {
     /// <summary>A scan leaves its thread to other clients after this many rows.</summary>
     private const int RowsAtOnce = 1024;
@@ -15,6 +16,7 @@ internal abstract class ListWork(BrokerAccess common, RequestContext context) : 
     /// <summary>Ages count up to the start of the request, since a later use may be missed.</summary>
     private readonly long _begunMs = common.NowMs;
 
+    private SurveyReport? _fetches;
     private int _rows;
 
     /// <summary>The request.</summary>
@@ -23,8 +25,42 @@ internal abstract class ListWork(BrokerAccess common, RequestContext context) : 
     /// <summary>The shards, with first that of a standby's reader, whose groups continue the cluster's.</summary>
     private IEnumerable<ClusterShard> Shards => Cluster.Shards.Prepend(Cluster.LocalShard).OfType<ClusterShard>();
 
-    /// <summary>Returns a use for the client.</summary>
-    protected UseReport ReportOf(LastUse use) => new(use.ByMs, _begunMs - use.ByMs, use.IsActive, use.HasUndated);
+    /// <summary>Asks all brokers for the topics' last fetches, which <see cref="ReportOf"/> then includes.</summary>
+    protected async Task AskFetchesAsync()
+    {
+        if (surveyor is not null)
+        {
+            _fetches = await surveyor.AskAsync(new SurveyQuestion.Fetches(), static _ => false, context.ClientGone);
+        }
+    }
+
+    /// <summary>Returns a use for the client. A later fetch of one of the topics may be a use too.</summary>
+    protected UseReport ReportOf(LastUse use, IEnumerable<string> topics)
+    {
+        var report = new UseReport(use.ByMs, _begunMs - use.ByMs, use.IsActive, use.HasUndated);
+        if (_fetches is not { } fetches)
+        {
+            return report;
+        }
+
+        // Without inter-broker connections, the other brokers can never respond.
+        var isIncomplete = fetches.Missing.Length > 0 && Cluster.Peers is not null;
+        foreach (var topic in topics)
+        {
+            report.WatchedMs = fetches.FetchesWatchedMs;
+            if (isIncomplete)
+            {
+                report.FetchAgeMs = 0;
+            }
+            else if (fetches.FetchAgesMs.TryGetValue(topic, out var ageMs)
+                && ageMs < (report.FetchAgeMs ?? report.AgeMs))
+            {
+                report.FetchAgeMs = ageMs;
+            }
+        }
+
+        return report;
+    }
 
     /// <summary>Makes the error upon which the client asks again.</summary>
     protected static Exception StoreUnavailable() =>

@@ -73,8 +73,8 @@ internal sealed class OperationService(
             CloseConnection close => await CloseAsync(call, Enter(Operation.Alter, "closing a connection"), close),
             ReadLagTimes read => new(await LagWork.ReadAsync(topics, lags, context, read)),
             ReadTopicPage read => new(await new TopicListWork(access, topics, surveyor, context).ReadAsync(read)),
-            ReadGroupPage read => new(await new CoordinatorListWork(groups, context).ReadAsync(read)),
-            ReadTransactionPage read => new(await new CoordinatorListWork(groups, context).ReadAsync(read)),
+            ReadGroupPage read => new(await new CoordinatorListWork(groups, surveyor, context).ReadAsync(read)),
+            ReadTransactionPage read => new(await new CoordinatorListWork(groups, surveyor, context).ReadAsync(read)),
             ResetAndRejoin { Executes: false } => new(new RejoinReport(0)),
             ResetAndRejoin reset => await FollowAsync(
                 call, JobOf(call, RejoinWork.Kind, new RejoinWork(groups, topics, context, reset).Prepare(), out _)),

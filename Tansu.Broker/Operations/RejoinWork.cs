@@ -85,11 +85,15 @@ internal sealed class RejoinWork(GroupAccess groups, TopicAccess topics, Request
 
         try
         {
-            var command = GroupCommand.NewResetAndRejoin(offsets);
+            var command = reset.Seen is { } seen
+                ? GroupCommand.NewResetAsPreviewed(offsets, seen, reset.HadMembers)
+                : GroupCommand.NewResetAndRejoin(offsets);
             var reply = await shard.Groups.AskAsync(reset.Group, command, groups.Settings.CoordinatorTimeout);
             if (reply is GroupReply.GroupRefused refused)
             {
-                throw OperationRefusal.Of(Errors.Of(refused.refusal), ReasonOf(refused.refusal));
+                throw refused.refusal.IsCommitOvertaken
+                    ? OperationRefusal.Of("nothing was changed, because the group has moved on since the preview")
+                    : OperationRefusal.Of(Errors.Of(refused.refusal), ReasonOf(refused.refusal));
             }
         }
         catch (TimeoutException)

@@ -11,13 +11,13 @@ namespace Tansu.Broker.Operations;
 
 /// <summary>Reads a page of the topics, with their sizes and their last use.</summary>
 internal sealed class TopicListWork(
-    ClusterAccess access, TopicAccess topics, ISurveyor? surveyor, RequestContext context) : ListWork(topics, context)
+    ClusterAccess access, TopicAccess topics, ISurveyor? surveyor, RequestContext context)
+    : ListWork(topics, surveyor, context)
 {
     /// <summary>If the store does not respond in this time, the last known topics and sizes will do.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1.5);
 
     private readonly Dictionary<Guid, LastUse> _uses = [];
-    private SurveyReport _fetches = new();
 
     /// <inheritdoc cref="ReadTopicPage"/>
     public async Task<ListPage<TopicRow>> ReadAsync(ReadTopicPage read)
@@ -42,11 +42,7 @@ internal sealed class TopicListWork(
             Topic[] ordinary = [.. page.Values.Where(static topic => !InternalTopics.IsInternal(topic.Name))];
             Array.ForEach(
                 ordinary, topic => _uses[topic.Id.Value] = Uses.ofTopic(topic.CreatedAtMs, LakeRules.hasTable(topic)));
-            if (surveyor is not null)
-            {
-                _fetches = await surveyor.AskAsync(new SurveyQuestion.Fetches(), static _ => false, Context.ClientGone);
-            }
-
+            await AskFetchesAsync();
             await AddReadersAsync(ordinary);
             await AddAppendsAsync(ordinary);
         }
@@ -62,24 +58,7 @@ internal sealed class TopicListWork(
             topic.PartitionCount,
             leaders.ReplicasOf(topic, 0).Length,
             showsSizes && Cluster.Catalog.TopicsById.ContainsKey(topic.Id) ? BytesOf(topic) : null,
-            _uses.TryGetValue(topic.Id.Value, out var use) ? ReportOf(topic, use) : null));
-    }
-
-    private UseReport ReportOf(Topic topic, LastUse use)
-    {
-        var report = ReportOf(use);
-
-        // Without inter-broker connections, the other brokers can never respond.
-        if (_fetches.Missing.Length > 0 && Cluster.Peers is not null)
-        {
-            report.FetchAgeMs = 0;
-        }
-        else if (_fetches.FetchAgesMs.TryGetValue(topic.Name, out var ageMs) && ageMs < report.AgeMs)
-        {
-            report.FetchAgeMs = ageMs;
-        }
-
-        return report;
+            _uses.TryGetValue(topic.Id.Value, out var use) ? ReportOf(use, [topic.Name]) : null));
     }
 
     private static long NamedAtMs(string name) =>

@@ -17,6 +17,10 @@ internal sealed class FetchTimes(TimeProvider clock)
     private const long PrecisionMs = 250;
 
     private readonly ConcurrentDictionary<string, long> _timesMs = [];
+    private readonly long _startedAt = clock.GetTimestamp();
+
+    /// <summary>The time since the broker's start, before which no fetch is known.</summary>
+    public long WatchedMs => (long)clock.GetElapsedTime(_startedAt).TotalMilliseconds;
 
     private long NowMs => clock.GetUtcNow().ToUnixTimeMilliseconds();
 

@@ -35,7 +35,11 @@ internal sealed record ReadTopicPage(bool WithUse) : ReadPage<TopicRow>;
 /// <summary>Lists the groups that ListGroups shows to the client.</summary>
 /// <param name="WithLag">Whether to add up their lags.</param>
 /// <param name="Topic">With lags, the only topic that counts; groups without offsets in it are left out.</param>
-internal sealed record ReadGroupPage(bool WithLag, string? Topic) : ReadPage<GroupRow>;
+internal sealed record ReadGroupPage(bool WithLag, string? Topic) : ReadPage<GroupRow>
+{
+    /// <summary>Whether to ask all brokers for the fetches that may be uses of groups without members.</summary>
+    public bool WithFetches { get; set; }
+}
 
 /// <summary>Lists the transactional ids that the client may describe.</summary>
 internal sealed record ReadTransactionPage : ReadPage<string>;
@@ -61,6 +65,15 @@ internal sealed record GroupRow(string Group, string Type, string State, string 
 /// <param name="HasUndated">Whether there was also a use whose time is not stored, and which may be later.</param>
 internal sealed record UseReport(long ByMs, long AgeMs, bool IsActive, bool HasUndated)
 {
+    /// <summary>A client without a group membership may only be pausing for this long.</summary>
+    public const long PauseMs = 60_000;
+
     /// <summary>The time since a later fetch that a broker remembers; 0 if a broker did not respond.</summary>
     public long? FetchAgeMs { get; set; }
+
+    /// <summary>The time for which all brokers have noted fetches; null if fetches do not matter.</summary>
+    public long? WatchedMs { get; set; }
+
+    /// <summary>Whether a client has fetched in this time, or a broker has just started and cannot know yet.</summary>
+    public bool MayBeFetchedWithin(long timeMs) => FetchAgeMs < timeMs || WatchedMs < Math.Min(timeMs, PauseMs);
 }

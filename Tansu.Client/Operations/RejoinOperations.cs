@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace Tansu.Client.Operations;
 
 /// <summary>Sets a group's offsets and makes its members rejoin there. See decision 0094.</summary>
@@ -6,6 +8,16 @@ namespace Tansu.Client.Operations;
 /// <param name="Executes">Whether to make the change. Otherwise the call only checks for support.</param>
 internal sealed record ResetAndRejoin(string Group, NewOffset[] Offsets, bool Executes) : ClusterOperation<RejoinReport>
 {
+    /// <summary>
+    /// The committed offsets that a preview showed for the first of the offsets, with -1 for none; null without one.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long[]? Seen { get; set; }
+
+    /// <summary>Whether that preview showed members.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HadMembers { get; set; }
+
     internal override bool Changes => Executes;
 
     /// <summary>Compares the offsets by value, since a repeated call finds its job by equality.</summary>

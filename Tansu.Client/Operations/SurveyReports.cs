@@ -32,6 +32,9 @@ internal sealed record SurveyReport
     /// <summary>The time since the last fetch of each topic.</summary>
     public Dictionary<string, long> FetchAgesMs { get; set; } = [];
 
+    /// <summary>The shortest time for which a broker has noted fetches.</summary>
+    public long? FetchesWatchedMs { get; set; }
+
     public ConnectionReport[] Connections { get; set; } = [];
 
     /// <summary>The number of connections that fit the survey's words, listed or not.</summary>

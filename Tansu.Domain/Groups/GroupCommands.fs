@@ -60,6 +60,9 @@ type GroupCommand =
 
     /// Sets offsets and removes all members, which then rejoin at those offsets.
     | ResetAndRejoin of offsets: OffsetToCommit[]
+    /// The same, unless the group has moved on since a preview. `seen` has the committed offsets that the preview
+    /// showed for the first of the `offsets`, with -1 for none.
+    | ResetAsPreviewed of offsets: OffsetToCommit[] * seen: int64[] * hadMembers: bool
 
 /// The events of a group.
 type GroupEvent =

@@ -78,6 +78,24 @@ let internal reset (context: GroupContext) (offsets: OffsetToCommit[]) (group: G
         |> GroupChange.add (OffsetsCommitted("", 0L, offsets))
         |> GroupChange.decided GroupDone
 
+/// Whether a reset from `seen` to `wanted` still does what its preview showed, now that the group is at `committed`.
+/// A running group commits all the time, so it may advance unless that turns the reset into a step back.
+let matchesPreview (hadMembers: bool) (seen: int64) (wanted: int64) (committed: int64) =
+    committed = seen
+    || (hadMembers && 0L <= seen && seen < committed && (wanted < seen || committed < wanted))
+
+/// Judges `ResetAsPreviewed`.
+let internal resetAsPreviewed context (offsets: OffsetToCommit[]) (seen: int64[]) (hadMembers: bool) (group: Group) =
+    let matches (wanted: OffsetToCommit) (seen: int64) =
+        match group.Offsets.TryGetValue wanted.Partition with
+        | true, one -> matchesPreview hadMembers seen wanted.Offset (max -1L one.Offset)
+        | _ -> seen < 0L
+
+    if (hadMembers || group.Members.IsEmpty) && Seq.forall2 matches offsets seen then
+        reset context offsets group
+    else
+        GroupChange.refused (GroupRefused CommitOvertaken)
+
 /// The time for which a broker holds back a JoinGroup. A rejection instead would use up the retries of some clients.
 let joinDelayMs (nowMs: int64) (join: GroupJoin) (group: Group) =
     if

@@ -100,6 +100,8 @@ module GroupRules =
         | CommitOffsets commit -> GroupOffsets.commit context commit known
         | CommitWithRetention(commit, retentionMs) -> GroupOffsets.commitWithRetention context retentionMs commit known
         | ResetAndRejoin offsets -> GroupRejoin.reset context offsets known
+        | ResetAsPreviewed(offsets, seen, hadMembers) ->
+            GroupRejoin.resetAsPreviewed context offsets seen hadMembers known
         | ExpireOffsets partitions -> GroupOffsets.expireUnread settings context.NowMs partitions known
         | DeleteOffsets _
         | DeleteGroup when not isThere -> GroupChange.refused (GroupRefused GroupIdNotFound)

@@ -60,7 +60,12 @@ module Stall =
         }
 
         match known with
-        | Null when group.Members.IsEmpty -> null
+        | Null when group.Members.IsEmpty && nowMs - group.EmptySinceMs > MaxSampleGapMs -> null
+        // A consumer that crashes at once can join and leave between two samples, so its topics are unknown.
+        | Null when group.Members.IsEmpty ->
+            let reads = not group.Kind.IsShare
+            let stopped = running Int64.MaxValue [| group.EmptySinceMs |]
+            { stopped with GroupRuns.Reads = lazy (Predicate<string>(fun _ -> reads)) }
         | Null -> running nowMs [| group.EmptySinceMs |]
         | NonNull known when not group.Members.IsEmpty ->
             // The group may have stopped and started again while this broker was not reading its shard.
@@ -85,7 +90,7 @@ module Stall =
     /// Whether a group has made no progress on a record that it could read, although its members have been running, or
     /// have restarted again and again. `isBusy` says that `isWorkedOn` holds for any of its partitions.
     let isStalled (nowMs: int64) (runs: GroupRuns) (isBusy: bool) (topic: string) (position: LagPosition) =
-        let ableMs = max position.SinceMs position.ReadableMs
+        let ableMs = max (max position.SinceMs position.PassedMs) position.ReadableMs
 
         let isLooping =
             runs.EndsMs.Length = LoopEnds && runs.EndsMs[0] > ableMs && not isBusy

@@ -37,6 +37,8 @@ type LagPosition = {
     SinceMs: int64
     /// Whether the broker saw the group advance to this offset.
     HasMoved: bool
+    /// The time of the last progress below `Next`, among records that were deleted after their fetch; 0 for none.
+    PassedMs: int64
     /// The first record from `Next` on.
     First: FirstUnread
     /// The best estimate of that record's arrival; `Int64.MaxValue` without a record.
@@ -97,6 +99,7 @@ module TimeLag =
             Next = next
             SinceMs = if commitMs >= 0L then min nowMs commitMs else sinceMs
             HasMoved = hasMoved
+            PassedMs = 0L
             First = FirstUnread.Unknown
             ArrivedMs = Int64.MaxValue
             ReadableMs = Int64.MaxValue
@@ -106,6 +109,9 @@ module TimeLag =
         | Null -> at 0L false
         | NonNull known when known.Next = next -> known
         | NonNull known -> at nowMs (next > known.Next)
+
+    /// Notes the commit of another offset below the log start offset, which is progress although `Next` stays.
+    let passedDeleted (nowMs: int64) (position: LagPosition) = { position with LagPosition.PassedMs = nowMs }
 
     /// The offset at which a search begins or continues.
     let searchFrom (position: LagPosition) =

@@ -99,6 +99,14 @@ module Uses =
             |> Seq.fold (fun latestMs offset -> max latestMs offset.CommitTimeMs) group.EmptySinceMs
             |> by
 
+    /// The topics in which a client has committed without being a member, as with `assign()`. Such a client commits
+    /// nothing while no record arrives, so each fetch of these topics may be a use of the group.
+    let assignedTopics (group: Group) : seq<Guid> =
+        group.Offsets
+        |> Seq.filter (fun one -> one.Value.CommitTimeMs > group.EmptySinceMs)
+        |> Seq.map _.Key.TopicId.Value
+        |> Seq.distinct
+
     /// The topics that members subscribe to. All protocols of a classic member count, since none may be chosen yet.
     let subscriptions (group: Group) : seq<string> =
         match group.Kind with

@@ -31,6 +31,9 @@ internal sealed record GroupOffset(TopicPartition Partition, CommittedOffset? Co
     /// <summary>The first unread offset that has not been deleted; null if nothing is committed.</summary>
     public long? Next => Committed is null ? null : Math.Max(Committed.Offset, Start ?? 0);
 
+    /// <summary>Whether the first uncommitted record has been deleted. A consumer may still hold it.</summary>
+    public bool IsOvertaken => Committed?.Offset < Start;
+
     /// <summary>The offsets left to read; null if they are unknown, or if nothing is committed.</summary>
     public long? Lag => Committed?.Lag ?? (End - Next is { } lag ? Math.Max(0, lag) : null);
 
@@ -86,6 +89,7 @@ internal sealed class DescribedGroup(GroupDescription group, GroupOffset[] offse
                    where then is { Lag: > 0, LagMs: not 0, Member: not null }
                        && now is { IsStalled: null, Member: not null }
                        && now.Next == then.Next
+                       && now.Committed?.Offset == then.Committed?.Offset
                    orderby now.Lag descending
                    select now with { End = then.End },
             ];

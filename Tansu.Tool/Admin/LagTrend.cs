@@ -30,10 +30,16 @@ internal sealed record LagTrend(double Written, double Read, long Lag)
             from then in earlier
             join now in later on then.Partition equals now.Partition
             where then.Lag + now.Lag + then.End + now.End is not null
-            select new { Written = now.End - then.End ?? 0, Grown = now.Lag - then.Lag ?? 0, now }).ToArray();
+            let written = now.End - then.End ?? 0
+
+            // Deleted records are no lag, so the lag shows no progress among them.
+            let read = now.IsOvertaken
+                ? now.Committed?.Offset - then.Committed?.Offset
+                : written - now.Lag + then.Lag
+            select new { Written = written, Read = read ?? 0, now }).ToArray();
         return changes.Length == 0 ? null : new(
             changes.Sum(static one => one.Written) / time.TotalSeconds,
-            changes.Sum(static one => one.Written - one.Grown) / time.TotalSeconds,
+            changes.Sum(static one => one.Read) / time.TotalSeconds,
             changes.Where(static one => one.now.LagMs != 0).Sum(static one => one.now.Lag ?? 0));
     }
 

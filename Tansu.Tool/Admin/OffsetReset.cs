@@ -30,6 +30,9 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
     /// <summary>Gets each group's new offsets, unless the broker audits them: for a share group or a rejoin.</summary>
     public Func<string, Row[], Task>? OnCommitted { get; init; }
 
+    /// <summary>The confirmed plan of the only group, which replaces the target; null to make a new plan.</summary>
+    public PreviewedReset? Previewed { get; init; }
+
     /// <summary>Resets groups. Each is reset as a whole, or not at all if there is a problem with it.</summary>
     /// <exception cref="KafkaClientException">The cluster does not answer.</exception>
     public async Task RunAsync(string[] groups, TopicScope[] topics, ResetTarget target, CancellationToken cancellationToken)
@@ -41,6 +44,9 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             await Rejoining.RunAsync(new ResetAndRejoin("", [], Executes: false), cancellationToken);
         }
 
+        // A duration stands for the same time in all groups.
+        var isRelative = target.IsByDuration;
+        target = _lookup.TimeOf(target) is { } fixedMs ? ResetTarget.NewToTime(fixedMs) : target;
         if (target is ResetTarget.CommittedBy copy)
         {
             _copied = await new CopiedOffsets(client, output).FindAsync(copy.source, topics, cancellationToken);
@@ -77,6 +83,11 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         }
 
         output.Table(table);
+        if (!execute && !output.IsJson)
+        {
+            done.ForEach(one => NoteEffects(one, isRelative ? _lookup.TimeOf(target) : null));
+        }
+
         var created = done.FindAll(group => group.IsNew && Array.Exists(group.Rows, row => row.Error is null));
         var hints = client.PipelineAsync(created, one => NameHints.ForGroupAsync(client, one.Group, cancellationToken));
         await foreach (var ((group, _, _, _), hint) in hints)
@@ -114,6 +125,9 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
                 json.WriteString("group", group.Group);
                 json.WriteBoolean("newGroup", group.IsNew);
                 json.WriteNumber("removedMembers", group.Members);
+                json.WriteNumber("skippedRecords", group.Skipped);
+                json.WriteNumber("repeatedRecords", group.Repeated);
+                json.WriteNumber("expiredRecords", group.Expired);
                 json.WriteObjects("partitions", group.Rows, row =>
                 {
                     json.WriteString("topic", row.Partition.Topic);
@@ -126,6 +140,22 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         });
     }
 
+    // Scripts parse the table, so these are notices.
+    private void NoteEffects(Done plan, long? timeMs)
+    {
+        if (plan.Skipped + plan.Repeated > 0)
+        {
+            var asOf = timeMs is { } ms ? $", as with --to-datetime {HistoryText.Moment(ms)}" : "";
+            output.Notice($"group {plan.Group}: records to skip: {plan.Skipped}, to repeat: {plan.Repeated}{asOf}");
+        }
+
+        if (plan is { Members: > 0, Expired: > 0 })
+        {
+            output.Notice($"group {plan.Group}: deleted records that its consumers may still hold, and would drop: "
+                + $"{plan.Expired}");
+        }
+    }
+
     private async Task<Done> ResetAsync(string group, TopicScope[] topics, ResetTarget target, CancellationToken token)
     {
         var described = await CheckMembersAsync(group, token);
@@ -134,13 +164,14 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
             ? await Past.FindAsync(group, topics, _momentMs ??= MomentOf(asOf), token)
             : default;
         var isShare = type is null ? wasShare : type == KafkaAdmin.ShareType;
-        var rows = await PlanAsync(group, isShare, topics, target, past ?? _copied, token);
+        var rows = await PlanAsync(group, isShare, topics, target, Previewed?.Offsets ?? past ?? _copied, token);
         if (rows.Length == 0)
         {
             throw new NotResettableException(past is null ? "no committed offsets" : "no matching offsets at that "
                 + "point in time");
         }
 
+        Previewed?.Require(rows, members);
         var empty = members == 0 ? [] : await new UncommittedPartitions(client).CheckAsync(described!, rows, token);
         if (execute && Rejoining is not null && !isShare)
         {
@@ -186,21 +217,32 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
                 // All records are older than the time asked for, so use the end.
                 _ => found[partition] < 0 ? latest[partition] : found[partition],
             };
-            rows.Add(new Row(partition, before, Math.Max(earliest[partition], Math.Min(latest[partition], wanted)), null));
+            var (start, end) = (earliest[partition], latest[partition]);
+            var after = Math.Max(start, Math.Min(end, wanted));
+            rows.Add(new Row(partition, before, after, null)
+            {
+                Distance = before is { } old ? after - Math.Max(start, Math.Min(end, old)) : 0,
+                Expired = before < start ? start - before.Value : 0,
+            });
         }
 
         return [.. rows];
     }
 
     /// <summary>Resets a group that may have members, and returns their number.</summary>
-    private static async Task<int> RejoinAsync(
+    private async Task<int> RejoinAsync(
         OperationClient operations, string group, Row[] rows, Row[] empty, CancellationToken token)
     {
         NewOffset[] offsets = [.. rows.Concat(empty)
             .Select(static row => new NewOffset(row.Partition.Topic, row.Partition.Partition, row.After))];
+        var reset = new ResetAndRejoin(group, offsets, Executes: true)
+        {
+            Seen = Previewed?.SeenOf(rows),
+            HadMembers = Previewed is { HadMembers: true },
+        };
         try
         {
-            return (await operations.RunAsync(new ResetAndRejoin(group, offsets, Executes: true), token)).Members;
+            return (await operations.RunAsync(reset, token)).Members;
         }
         catch (KafkaClientException failure) when (
             failure.Code == ErrorCode.TopicAuthorizationFailed && empty.Length > 0)
@@ -279,8 +321,22 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
     /// <summary>A problem of a group that prevents its reset, and that no broker has reported.</summary>
     internal sealed class NotResettableException(string message) : Exception(message);
 
-    private sealed record Done(string Group, Row[] Rows, bool IsNew, int Members);
+    private sealed record Done(string Group, Row[] Rows, bool IsNew, int Members)
+    {
+        public long Skipped => Rows.Sum(static row => row.Error is null ? Math.Max(0, row.Distance) : 0);
+
+        public long Repeated => Rows.Sum(static row => row.Error is null ? Math.Max(0, -row.Distance) : 0);
+
+        public long Expired => Rows.Sum(static row => row.Expired);
+    }
 
     /// <summary>The committed and the new offset of a partition.</summary>
-    internal sealed record Row(TopicPartition Partition, long? Before, long After, KafkaError? Error);
+    internal sealed record Row(TopicPartition Partition, long? Before, long After, KafkaError? Error)
+    {
+        /// <summary>The stored offsets that the reset skips, or if negative repeats; 0 without a commit.</summary>
+        public long Distance { get; init; }
+
+        /// <summary>The deleted offsets past the committed one.</summary>
+        public long Expired { get; init; }
+    }
 }

@@ -40,7 +40,12 @@ internal sealed class StalledPartitions(KafkaClient client, CommandOutput output
 
         var places = Array.ConvertAll(stalled, static one => $"{one.Partition.Topic}:{one.Partition.Partition}");
         output.Notice($"group {group.Id} is stalled in {Listed(places)}");
-        if (withCommands && await FindRecordAsync(oldest, cancellationToken) is { } offset)
+        if (withCommands && oldest.IsOvertaken)
+        {
+            output.Notice($"its first uncommitted record in {places[0]} has been deleted, so it cannot be skipped "
+                + "alone. A reset also drops the other deleted records that the consumer has fetched");
+        }
+        else if (withCommands && await FindRecordAsync(oldest, cancellationToken) is { } offset)
         {
             var (topic, partition) = oldest.Partition;
             output.Notice("a consumer that is only slow, or busy with a long batch, looks the same, and a skip would "

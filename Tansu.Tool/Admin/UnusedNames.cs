@@ -29,7 +29,7 @@ internal sealed class UnusedNames(KafkaClient client, CommandOutput output, long
         output.Notice("fetches are not stored. Readers without a group are not seen if they last ran before a broker's "
             + "restart, nor are groups that were deleted or whose offsets have expired, by default after 7 days");
         NoteUndetermined("topic", "the last use is unknown (records deleted, a reader without a group, a table, a "
-            + "dead-letter topic, or a broker that did not respond)");
+            + "dead-letter topic, or a broker that did not respond or has just started)");
         return Array.FindAll(topics, topic => _unused.ContainsKey(topic.Name));
     }
 
@@ -38,11 +38,12 @@ internal sealed class UnusedNames(KafkaClient client, CommandOutput output, long
     public async Task<ListedGroup[]> GroupsAsync(string[] states, string[] types, CancellationToken token)
     {
         var rows = await SelectAsync(
-            new ReadGroupPage(WithLag: false, Topic: null),
+            new ReadGroupPage(WithLag: false, Topic: null) { WithFetches = true },
             row => (row.Group, KafkaAdmin.Passes(row, states, types) ? row.Use : null),
             token);
         output.Notice("only members and commits count as use. A client that just reads a group's offsets is not seen");
-        NoteUndetermined("group", "no time is stored for a group that never had a member or a commit");
+        NoteUndetermined("group", "the last use is unknown (no member or commit ever, or a consumer with assign() that "
+            + "may be reading its topics)");
         return [.. rows.Select(KafkaAdmin.ListedOf)];
     }
 
@@ -84,7 +85,7 @@ internal sealed class UnusedNames(KafkaClient client, CommandOutput output, long
             return false;
         }
 
-        if (use.HasUndated || use.FetchAgeMs < idleMs)
+        if (use.HasUndated || use.MayBeFetchedWithin(idleMs))
         {
             _undetermined.Add(row.Name);
             return false;

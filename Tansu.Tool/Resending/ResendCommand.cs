@@ -289,6 +289,10 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
             json.WriteString("remaining", _remaining.ToString());
             json.WriteString("remainingWithoutRejected", $"{(excludes ? _others : _remaining)}");
         });
+        foreach (var condition in !isExecuted && _planned > 0 ? source.FixedTimes : [])
+        {
+            output.Notice($"to select the same records later, replace the relative time by --where '{condition}'");
+        }
     }
 
     private void ShowProgress(string text)

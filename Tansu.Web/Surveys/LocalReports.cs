@@ -46,7 +46,11 @@ internal sealed class LocalReports(
             SurveyQuestion.Connections list => ListConnections(list, name),
             SurveyQuestion.Close close => Close(close.Id, name),
             SurveyQuestion.Warnings => new() { Warnings = RecentWarnings.OfProcess.Report(name) },
-            SurveyQuestion.Fetches => new() { FetchAgesMs = usage.Fetches.AgesMs() },
+            SurveyQuestion.Fetches => new()
+            {
+                FetchAgesMs = usage.Fetches.AgesMs(),
+                FetchesWatchedMs = usage.Fetches.WatchedMs,
+            },
             SurveyQuestion.Cost => traffic.Report(),
             SurveyQuestion.Support => new() { Problems = [.. problems], Support = [await support.ReportAsync(name)] },
             _ => throw new ArgumentOutOfRangeException(nameof(question)),

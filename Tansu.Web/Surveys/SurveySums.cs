@@ -58,6 +58,7 @@ internal static class SurveySums
         FetchAgesMs = all.SelectMany(static one => one.FetchAgesMs)
             .GroupBy(static one => one.Key, static one => one.Value)
             .ToDictionary(static ages => ages.Key, static ages => ages.Min()),
+        FetchesWatchedMs = all.Min(static one => one.FetchesWatchedMs),
         Connections = Latest(
             all.SelectMany(static one => one.Connections),
             question is SurveyQuestion.Connections list ? list.Count : MostConnections),

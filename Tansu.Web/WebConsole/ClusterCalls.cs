@@ -53,6 +53,7 @@ internal sealed class ClusterCalls(
             new OffsetReset(client, answer.AsOutput(), executes)
             {
                 Rejoining = rejoining,
+                Previewed = PreviewedOffsets.OfReset(request),
                 OnCommitted = audit.RecordResetAsync,
             }.RunAsync([request.Required("group")], ScopeOf(request), TargetOf(request), token);
         var lists = new ListCalls(request, answer, connection, maxBytes);
@@ -71,7 +72,8 @@ internal sealed class ClusterCalls(
             lists.WriteAcls(client, cluster.Catalog.Security);
         }
 
-        return (request.Method, request.Path) switch
+        var check = new PreviewCheck(request, directory, topics, subject, new(request, connection, maxBytes));
+        return check.Guard(operations, (request.Method, request.Path) switch
         {
             ("GET", "/api/topics") => (_, token) => lists.WriteTopicsAsync(topics, token),
             ("GET", "/api/groups") => (_, token) => lists.WriteGroupsAsync(token),
@@ -88,6 +90,9 @@ internal sealed class ClusterCalls(
             ("GET", "/api/dead-letters") => (_, token) =>
                 topics.WriteDeadLettersAsync(request.Required("topic"), answer.Json, token),
             ("GET", "/api/config-plan") => (_, token) => topics.WritePlanAsync(request, answer.Json, token),
+            ("GET", "/api/deletion-plan") => (_, _) => topics.WriteDeletionPlanAsync(request, answer.Json),
+            ("POST", "/api/empty") when request.Parameter("seen") is not null => (client, token) =>
+                PreviewedOffsets.EmptyAsync(request, client, answer.AsOutput(), token),
             ("GET", "/api/offsets") => (_, token) => WriteOffsetsAsync(connection, request, answer.Json, token),
             ("GET", "/api/records") => Pieces().ReadOneAsync,
             ("GET", "/api/pieces") => Pieces().ReadManyAsync,
@@ -117,7 +122,7 @@ internal sealed class ClusterCalls(
                 history.ResetAsync(client, rejoining, token),
             (_, "/api/reset") => ResetAsync,
             _ => RunCommandAsync,
-        };
+        });
     }
 
     /// <summary>Reads a body that is a JSON object of texts and nulls. An empty body has none.</summary>
@@ -183,7 +188,7 @@ internal sealed class ClusterCalls(
     }
 
     /// <summary>Reads a body that is a JSON array of exact names.</summary>
-    private static string[] NamesOf(HttpRequest request)
+    public static string[] NamesOf(HttpRequest request)
     {
         try
         {

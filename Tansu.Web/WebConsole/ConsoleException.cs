@@ -9,7 +9,7 @@ internal sealed class ConsoleException(string status, string message) : Exceptio
     /// <summary>The console is shut for this request.</summary>
     public const string Forbidden = "403 Forbidden";
 
-    /// <summary>The request is ambiguous, and needs a further parameter.</summary>
+    /// <summary>The request is ambiguous and needs a further parameter, or its preview is outdated.</summary>
     public const string Conflict = "409 Conflict";
 
     /// <summary>The cluster refuses the request, or the answer would be too large.</summary>

@@ -29,7 +29,7 @@ internal sealed class ConsoleSite(
     public static HttpRoutes Routes { get; } = new(
         "GET / /console/* /api/session /api/overview /api/warnings /api/tables /api/audit /api/transactions",
         "GET /api/dead-letters /api/config-plan /api/offsets /api/pieces /api/download /api/subjects",
-        "GET /api/lags /api/history /api/deleted",
+        "GET /api/lags /api/history /api/deleted /api/deletion-plan",
         "GET POST /api/records /api/resend /api/reset /api/history-length /api/restore",
         "GET POST DELETE /api/users /api/acls",
         "GET POST PATCH DELETE /api/topics",

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json;
 using Microsoft.FSharp.Collections;
 using Tansu.Adapters.Stores;
@@ -71,6 +73,25 @@ internal sealed class ConsoleTopics(
         json.WriteNumber("deletes", await CountDeletedAsync(topic, before, after, cancellationToken));
         json.WriteNumber("records", CountOf(topic));
         json.WriteBoolean("compacts", after.Compacts && !before.Compacts);
+        json.WriteString("seen", DigestOf(topic, configs));
+    }
+
+    /// <summary>Writes what deleting or emptying a topic would delete. Changes nothing.</summary>
+    public async Task WriteDeletionPlanAsync(HttpRequest request, Utf8JsonWriter json)
+    {
+        var topic = await RequireTopicAsync(request.Required("topic"), Operation.Delete);
+        Partition[] all = [.. Enumerable.Range(0, topic.PartitionCount).Select(index => PartitionOf(topic, index))];
+        json.WriteNumber("records", all.Sum(static one => one.HighWatermark - one.LogStartOffset));
+        json.WriteArray("ends", all, one => json.WriteNumberValue(one.HighWatermark));
+        json.WriteBoolean("canEmpty", CleanupModule.ofConfigs(Catalog.configsOf(cluster.Catalog, topic)).Deletes);
+        json.WriteString("seen", topic.Id.Value);
+    }
+
+    /// <summary>Returns the present <c>seen</c> of a plan for a setting, or else of a plan for a deletion.</summary>
+    public async Task<string> SeenOfAsync(string name, bool isOfSetting)
+    {
+        var topic = await RequireTopicAsync(name, isOfSetting ? Operation.AlterConfigs : Operation.Delete);
+        return isOfSetting ? DigestOf(topic, Catalog.configsOf(cluster.Catalog, topic)) : topic.Id.Value.ToString();
     }
 
     /// <summary>Writes recent dead letters of a topic's table. A reason may quote a record, so it needs Read.</summary>
@@ -103,6 +124,12 @@ internal sealed class ConsoleTopics(
                 ConsoleException.Unavailable,
                 failure is LakeException ? failure.Message : "the lake is temporarily unavailable: try again");
         }
+    }
+
+    private static string DigestOf(Topic topic, FSharpMap<string, string> configs)
+    {
+        var text = topic.Id.Value + string.Concat(configs.Select(static one => $"\n{one.Key}={one.Value}"));
+        return Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(text)), 0, 16);
     }
 
     private static FSharpMap<string, string> With(FSharpMap<string, string> configs, string name, string? value) =>

@@ -46,9 +46,14 @@ internal sealed class HistoryCalls(
         var topic = request.Required("topic");
         var name = request.Parameter("as") ?? topic;
         long? momentMs = request.Parameter("at") is null ? null : TimeOf("at").MomentMs(client.Options.TimeProvider);
-        return request.Parameter("id") is { } id
-            ? RunAsync(new UndeleteById(topic, name, id, Executes), WriteChange, cancellationToken)
-            : RunAsync(new RestoreTopic(topic, name, momentMs, Executes), WriteChange, cancellationToken);
+        ClusterOperation<RestoredTopicReport> restore = (request.Parameter("id"), momentMs) switch
+        {
+            ({ } id, _) => new UndeleteById(topic, name, id, Executes),
+            (_, { } atMs) when request.Parameter("withoutOffsets") == "true" =>
+                new RestoreRecords(topic, name, atMs, Executes),
+            _ => new RestoreTopic(topic, name, momentMs, Executes),
+        };
+        return RunAsync(restore, WriteChange, cancellationToken);
     }
 
     /// <summary>Plans or commits the offsets that a group had committed just before a time.</summary>
@@ -63,6 +68,7 @@ internal sealed class HistoryCalls(
         {
             Past = past,
             Rejoining = rejoining,
+            Previewed = PreviewedOffsets.OfReset(request),
             OnCommitted = audit.RecordResetAsync,
         };
         await reset.RunAsync(

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Tansu.Broker.Core;
 using Tansu.Client;
 using Tansu.Client.Operations;
 using Tansu.Codec;
@@ -37,6 +38,7 @@ internal sealed class ListCalls(HttpRequest request, JsonAnswer answer, LocalCon
     /// <summary>Writes topics, and on request their record counts and cleanup settings.</summary>
     public async Task WriteTopicsAsync(ConsoleTopics details, CancellationToken token)
     {
+        WriteSeen();
         var withRecords = request.Parameter("records") == "true";
         var (rows, next) = await ReadAsync(
             new ReadTopicPage(WithUse), static row => row.Name, TopicBytes, nameCopies: withRecords ? 2 : 1, token);
@@ -58,8 +60,9 @@ internal sealed class ListCalls(HttpRequest request, JsonAnswer answer, LocalCon
     public async Task WriteGroupsAsync(CancellationToken token)
     {
         var withLag = request.Parameter("lag") == "true";
-        var (rows, next) = await ReadAsync(
-            new ReadGroupPage(withLag, Topic: null), static row => row.Group, GroupBytes, nameCopies: 1, token);
+        var read = new ReadGroupPage(withLag, Topic: null) { WithFetches = WithUse };
+        WriteSeen();
+        var (rows, next) = await ReadAsync(read, static row => row.Group, GroupBytes, nameCopies: 1, token);
         Json.WriteObjects("groups", rows, row =>
         {
             GroupCommands.WriteJson(Json, KafkaAdmin.ListedOf(row));
@@ -164,18 +167,26 @@ internal sealed class ListCalls(HttpRequest request, JsonAnswer answer, LocalCon
         return ([.. taken], false);
     }
 
+    private void WriteSeen()
+    {
+        if (WithUse)
+        {
+            Json.WriteNumber("seen", connection.User.TimeProvider.NowMs());
+        }
+    }
+
     private void WriteUse(UseReport? use)
     {
         if (WithUse)
         {
-            // A consumer without a group may only be pausing between two fetches.
-            const long PauseMs = 60_000;
-            var fetchedLaterMs = use?.FetchAgeMs >= PauseMs ? use.AgeMs - use.FetchAgeMs : 0;
+            var fetchedLaterMs = use?.FetchAgeMs >= UseReport.PauseMs ? use.AgeMs - use.FetchAgeMs : 0;
             Json.WriteNumberOrNull("lastUsedMs", use is { ByMs: > 0 } ? use.ByMs + fetchedLaterMs : null);
             Json.WriteString("use", use switch
             {
                 null or { IsActive: true } => "active",
-                { HasUndated: true } or { FetchAgeMs: < PauseMs } => "undetermined",
+                { HasUndated: true } or { FetchAgeMs: < UseReport.PauseMs } => "undetermined",
+                { AgeMs: < UseReport.PauseMs } => "recent",
+                _ when use.MayBeFetchedWithin(UseReport.PauseMs) => "undetermined",
                 _ => "idle",
             });
         }

@@ -27,6 +27,13 @@ internal sealed class SubjectCalls(HttpRequest request, RegistryApi registry, Co
         }
     }
 
+    /// <summary>Finds the number of the subject's latest version; 0 if there is none.</summary>
+    public async Task<int> LatestVersionAsync()
+    {
+        var answer = await CallAsync("GET", $"/subjects/{Subject}/versions", []);
+        return answer.Status == 404 ? 0 : FieldsOf(answer).AsArray().Max(static one => (int?)one) ?? 0;
+    }
+
     /// <summary>Sets the compatibility level and the mode, as far as the request names them.</summary>
     public Task ConfigureAsync() => SubjectSettings.SetAsync(
         request.Parameter("compatibility"),
@@ -34,16 +41,23 @@ internal sealed class SubjectCalls(HttpRequest request, RegistryApi registry, Co
         level => PutAsync("config", "compatibility", level),
         mode => PutAsync("mode", "mode", mode));
 
-    private Task<JsonNode> PutAsync(string route, string field, string value) =>
-        AskAsync("PUT", $"/{route}/{Subject}", RegistryAnswer.Object(json => json.WriteString(field, value)).Body);
-
-    private async Task<JsonNode> AskAsync(string method, string path, byte[] body)
+    private static JsonNode FieldsOf(RegistryAnswer answer)
     {
-        var query = request.Parameter("force") == "true" ? "force=true" : "";
-        var call = new RegistryCall(method, path, query, body, new Requester(user.Principal, user.Address));
-        var answer = await registry.AnswerAsync(call);
         var fields = JsonNode.Parse(answer.Body)!;
         return answer.Status == 200 ? fields : throw new ConsoleException(
             answer.Status >= 500 ? ConsoleException.Unavailable : ConsoleException.Refused, $"{fields["message"]}");
+    }
+
+    private Task<JsonNode> PutAsync(string route, string field, string value) =>
+        AskAsync("PUT", $"/{route}/{Subject}", RegistryAnswer.Object(json => json.WriteString(field, value)).Body);
+
+    private async Task<JsonNode> AskAsync(string method, string path, byte[] body) =>
+        FieldsOf(await CallAsync(method, path, body));
+
+    private async Task<RegistryAnswer> CallAsync(string method, string path, byte[] body)
+    {
+        var query = request.Parameter("force") == "true" ? "force=true" : "";
+        var call = new RegistryCall(method, path, query, body, new Requester(user.Principal, user.Address));
+        return await registry.AnswerAsync(call);
     }
 }

@@ -20,10 +20,10 @@ internal sealed class FieldQuery
     private bool _lacksFields;
 
     /// <summary>Creates the query of `--where`, `--fields` and `--csv`.</summary>
-    public FieldQuery(FieldCondition[] conditions, FieldPath[] columns, bool isCsv)
+    public FieldQuery(FieldCondition[] conditions, FieldPath[] columns, bool isCsv, long? fixedNowMs = null)
     {
         // A time such as -10m stays the same from a preview to its execution.
-        var nowMs = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
+        var nowMs = fixedNowMs ?? TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
         _tests = Array.ConvertAll(conditions, condition => new FieldTest(condition, nowMs));
         _columns = Array.ConvertAll(columns, static path => new RecordField(path));
         Row = new(isCsv && columns.Length == 0

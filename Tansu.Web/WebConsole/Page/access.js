@@ -40,9 +40,7 @@ function setPassword(known, onDone) {
         note(known ? 'The user will be logged out of the console.' : 'The user needs ACLs to do anything.'),
     ], known ? 'Save' : 'Create', async ({ user = known, password, again }) => {
         if (password !== again) throw new Error('the passwords do not match');
-        const taken = known ? [] : (await getAll('users')).map(({ name }) => name);
-        if (taken.includes(user)) throw new Error('this user already exists');
-        await change('POST', 'users', { user }, { password });
+        await change('POST', 'users', { user, seen: known ? 1 : 0 }, { password });
         await onDone();
     });
 }
@@ -122,6 +120,14 @@ const entityText = ({ entity }) => Object.keys(ENTITIES).filter(type => type in 
 const changeQuotas = (entity, values) => change('PATCH', 'quotas',
     Object.fromEntries(Object.entries(entity).map(([type, name]) => [type, name ?? ''])), values);
 
+// A new entry must not overwrite an existing one, and a change must not bring back a deleted one.
+async function requireQuotas(entity, known) {
+    const isSame = row => Object.keys(ENTITIES).every(type =>
+        type in entity ? row.entity[type] === (entity[type] || null) : !(type in row.entity));
+    if ((await getAll('quotas')).some(isSame) === Boolean(known)) return;
+    throw new Error(`nothing was changed, because these quotas ${known ? 'have been deleted' : 'already exist'}`);
+}
+
 function editQuotas(known, onDone) {
     const shown = quota => (isOfBytes(quota) ? sizeWithUnit : String)(known?.values[quota] ?? '');
     const hint = quota => (isOfBytes(quota) ? 'no limit, or a size such as 10MB' : 'no limit');
@@ -136,6 +142,7 @@ function editQuotas(known, onDone) {
         const changed = Object.keys(QUOTAS).filter(quota => quota in values && values[quota].trim() !== shown(quota));
         if (!known && changed.length === 0) throw new Error('set at least one limit');
         const limits = Object.fromEntries(changed.map(quota => [quota, values[quota].trim() || null]));
+        await requireQuotas(entity, known);
         if (changed.length > 0) await changeQuotas(entity, limits);
         await onDone();
     });

@@ -1,10 +1,10 @@
 // Shows topics or groups by their last use, and deletes those that the visitor selects.
-import { change, getAll } from './api.js';
+import { change, getPages } from './api.js';
 import { ask, badge, button, card, choice, element, field, fill, link, note, title } from './elements.js';
 import { bytes, counted, number, sentence, visible } from './format.js';
 import { moment } from './moments.js';
 import { place, remember } from './place.js';
-import { wayBack } from './settings.js';
+import { RECREATION, wayBack } from './settings.js';
 import { filterBox, keeping, none, table } from './tables.js';
 
 const DAY_MS = 864e5;
@@ -19,28 +19,37 @@ const TOPICS = {
     noun: 'topic',
     page: 'records',
     remark: 'Writes, commits and subscribed group members count as use. The last use is unknown if a topic has a '
-        + 'table, its records are deleted, or a client has fetched it in the last minute. Readers without a group are '
-        + 'not seen if they last ran before a restart, nor are groups that were deleted or whose offsets have expired.',
-    loss: 'This deletes all their records.',
+        + 'table or its records are deleted, and for a minute after a fetch or the start of a broker. Readers without '
+        + 'a group are not seen if they last ran before a restart, nor are groups whose offsets are gone.',
+    loss: `This deletes all their records. ${RECREATION}`,
     undoPage: 'Deleted topics',
     rowOf: topic => topic,
+    isDoubted: () => false,
     columns: { '#Partitions': [row => row.partitions, number], '#Size': [row => row.bytes, bytes] },
 };
 
 const GROUPS = {
     noun: 'group',
     page: 'group',
-    remark: 'Members and commits count as use. A group with members cannot be deleted.',
+    remark: 'Members and commits count as use. The last use is unknown if a consumer with assign() may be reading '
+        + "the group's topics.",
     loss: 'This deletes their committed offsets. Consumers that join later start where auto.offset.reset says.',
     undoPage: 'Audit',
     rowOf: group => ({ ...group, name: group.group }),
+    // A fetch names no group, so it does not protect a group that was selected although its last use is unknown.
+    isDoubted: row => row.use === 'undetermined',
     columns: { State: row => badge(row.state), Kind: row => row.type },
 };
 
 // An unknown time sorts last in both directions, and a name in use counts as the newest.
-const usedMs = row => ({ idle: row.lastUsedMs, active: Number.MAX_SAFE_INTEGER })[row.use] ?? null;
-const usedText = (ms, row) =>
-    (row.use === 'idle' ? moment(ms) : row.use === 'active' ? badge('in use', '.good') : badge('unknown'));
+const usedMs = row =>
+    ({ idle: row.lastUsedMs, recent: row.lastUsedMs, active: Number.MAX_SAFE_INTEGER })[row.use] ?? null;
+const usedText = (ms, { use }) => ({
+    idle: moment(ms),
+    recent: [badge('may be in use', '.warning'), ' ', moment(ms)],
+    active: badge('in use', '.good'),
+    undetermined: badge('unknown'),
+})[use];
 
 function batchesOf(names) {
     const batches = [];
@@ -57,18 +66,19 @@ function batchesOf(names) {
     return batches;
 }
 
-// Deletes exact names, continues after those that the cluster rejects, and returns the results of all.
-async function deleteAll(path, names, onProgress) {
-    const results = [];
-    for (const batch of batchesOf(names)) {
-        const answer = await change('DELETE', path, {}, batch).catch(error => {
-            if (!error.answer?.[path]) throw error;
-            return error.answer;
-        });
-        results.push(...answer[path]);
-        onProgress(results.length);
+// Deletes exact names, and reports the results of each request. Continues after names that the cluster rejects, but
+// stops at a request with a name that has been used since `seen`.
+async function deleteAll({ noun, isDoubted }, rows, seen, onResults) {
+    const path = `${noun}s`;
+    for (const undetermined of [false, true]) {
+        for (const batch of batchesOf(rows.filter(row => isDoubted(row) === undetermined).map(row => row.name))) {
+            const answer = await change('DELETE', path, { seen, undetermined }, batch).catch(error => {
+                if (!error.answer?.[path]) throw error;
+                return error.answer;
+            });
+            onResults(answer[path]);
+        }
     }
-    return results;
 }
 
 function outcomeOf(results, noun) {
@@ -85,8 +95,8 @@ function confirmDeletion({ noun, loss, undoPage }, rows, submit) {
     ask(`Delete ${counted(rows.length, noun)}`, [
         element('p', rows.slice(0, MAX_NAMED).map(row => row.name).join(', '),
             rows.length > MAX_NAMED && ` and ${number(rows.length - MAX_NAMED)} more`),
-        warning(count(row => row.use === 'active'), 'In use now'),
-        warning(count(row => row.use !== 'active' && row.lastUsedMs > Date.now() - DAY_MS), 'Used within the last day'),
+        warning(count(row => row.use === 'recent'), 'May be in use now'),
+        warning(count(row => row.use !== 'recent' && row.lastUsedMs > Date.now() - DAY_MS), 'Used within the last day'),
         warning(count(row => row.use === 'undetermined'), 'Last use unknown'),
         note(loss),
         ...wayBack(undoPage),
@@ -101,8 +111,10 @@ function confirmDeletion({ noun, loss, undoPage }, rows, submit) {
 // Finding the last use costs storage requests, so the page does not renew itself.
 const cleanupPage = kind => ({ once }) => {
     const path = `${kind.noun}s`;
-    const selected = new Set();
+    // Maps each selected name to its use at that time.
+    const selected = new Map();
     let all = [];
+    let seen;
     const filter = filterBox(() => list.show(draw()));
     const age = choice('Unused for', 'unused', [['', 'any time'], ...Object.keys(AGES).map(text => [text, text])]);
     const outcome = element('div', { hidden: true });
@@ -122,11 +134,21 @@ const cleanupPage = kind => ({ once }) => {
         Object.assign(deleting, { textContent: `Delete ${counted(length, kind.noun)}…`, disabled: length === 0 });
     }
 
-    function nameCell(name) {
-        const box = element('input', { type: 'checkbox', ariaLabel: visible(`Select ${name}`) });
+    function tell(banner) {
+        fill(outcome, banner);
+        outcome.hidden = !banner;
+    }
+
+    const leftOut = count => count > 0 && element('p.banner.warning', { role: 'status' },
+        `Not selected, because they are or may be in use: ${counted(count, kind.noun)}.`);
+
+    function nameCell(name, { use }) {
+        const box = element('input',
+            { type: 'checkbox', ariaLabel: visible(`Select ${name}`), disabled: use === 'active' });
         box.defaultChecked = selected.has(name);
         box.onchange = () => {
-            selected[box.checked ? 'add' : 'delete'](name);
+            if (box.checked) selected.set(name, use);
+            else selected.delete(name);
             box.defaultChecked = box.checked;
             showCount();
         };
@@ -144,25 +166,43 @@ const cleanupPage = kind => ({ once }) => {
 
     function select(rows) {
         selected.clear();
-        for (const row of rows) selected.add(row.name);
+        for (const row of rows.filter(one => one.use === 'idle')) selected.set(row.name, row.use);
+        tell(leftOut(rows.length - selected.size));
         list.show(draw());
     }
 
-    // The list may be old, so the warnings come from a new one.
+    async function load() {
+        all = [];
+        showCount();
+        const pages = await getPages(path, { use: true });
+        [{ seen }] = pages;
+        all = pages.flatMap(page => page[path]).filter(row => !row.internal).map(kind.rowOf);
+        const busier = all.filter(({ name, use }) => use !== 'idle' && (selected.get(name) ?? use) !== use);
+        for (const { name } of busier) selected.delete(name);
+        if (busier.length > 0) tell(leftOut(busier.length));
+        return draw();
+    }
+
+    async function remove(rows, asOf, onProgress) {
+        const results = [];
+        try {
+            await deleteAll(kind, rows, asOf, some => onProgress(results.push(...some)));
+        } catch (error) {
+            const rest = results.length > 0 ? `after the first ${number(results.length)}, ` : '';
+            throw new Error(`${rest}${error.message}. Cancel, and select again`, { cause: error });
+        } finally {
+            for (const { name } of results) selected.delete(name);
+            await list.refresh();
+            if (results.length > 0) tell(outcomeOf(results, kind.noun));
+        }
+    }
+
+    // The list may be old, so the dialog shows a new one.
     async function askToDelete() {
         deleting.disabled = true;
         await list.refresh();
-        const rows = chosen();
-        if (rows.length === 0 || !list.isConnected) return;
-        confirmDeletion(kind, rows, async onProgress => {
-            try {
-                fill(outcome, outcomeOf(await deleteAll(path, rows.map(row => row.name), onProgress), kind.noun));
-                outcome.hidden = false;
-                selected.clear();
-            } finally {
-                await list.refresh();
-            }
-        });
+        const [rows, asOf] = [chosen(), seen];
+        if (rows.length > 0 && list.isConnected) confirmDeletion(kind, rows, report => remove(rows, asOf, report));
     }
 
     if (!place().parameters.sort) remember({ sort: 'Last used' });
@@ -171,12 +211,7 @@ const cleanupPage = kind => ({ once }) => {
         remember({ unused: age.control.value });
         list.show(draw());
     };
-    const list = once(async () => {
-        all = [];
-        showCount();
-        all = (await getAll(path, { use: true })).filter(row => !row.internal).map(kind.rowOf);
-        return draw();
-    });
+    const list = once(load);
     const selecting = [button('Select all', () => select(shown())), button('Select none', () => select([]))];
     const actions = element('div.row', age, selecting, deleting);
     return [title(`Clean up ${path}`, filter), note(kind.remark), actions, outcome, list];

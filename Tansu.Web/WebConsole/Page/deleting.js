@@ -21,13 +21,18 @@ async function post(line, ...request) {
 }
 
 // Takes the key's stored bytes, since the page may show it decoded or cut.
-async function find(topic, { partition, offset }, line) {
+async function keyOf(topic, { partition, offset }) {
     const { records: [stored] } =
         await get('records', { topic, partition, from: offset, to: offset + 1, stored: true });
     if (!stored) throw new Error('the record has been deleted');
     const { key, keyBase64 } = stored;
-    const wanted = { key, keyBase64, headers: stored.headers.filter(header => header.key === '__key_schema_id') };
-    const ranges = (await rangesOf(topic, {})).ranges.map(range => ({ ...range, to: range.latest }));
+    return { key, keyBase64, headers: stored.headers.filter(header => header.key === '__key_schema_id') };
+}
+
+// Searches up to the present ends, from the ends of an earlier search on.
+async function find(topic, wanted, line, searched = []) {
+    const ranges = (await rangesOf(topic, {})).ranges.map(({ partition, from, latest }) =>
+        ({ partition, from: Math.max(from, searched[partition] ?? 0), to: latest }));
     const [last, warnings] = [new Map(), new Set()];
     await walk(ranges, line, async ({ partition, from, to }) => {
         const { next, found, similar, undecoded } =
@@ -36,10 +41,11 @@ async function find(topic, { partition, offset }, line) {
         for (const text of undecoded ? [UNDECODED, ...similar] : similar) warnings.add(text);
         return { next, text: `Searching partition ${partition}…` };
     });
-    return { live: [...last.values()].filter(one => one.hasValue), warnings: [...warnings].slice(0, 10) };
+    const live = [...last.values()].filter(one => one.hasValue);
+    return { live, warnings: [...warnings].slice(0, 10), ends: ranges.map(range => range.to) };
 }
 
-function confirm(topic, { live, warnings }, onWritten) {
+function confirm(topic, wanted, { live, warnings, ends }, onWritten) {
     const line = progressLine();
     agree('Send tombstones?', [
         note(`Sends ${counted(live.length, 'tombstone')}. In a compacted topic, this deletes all records of the key.`),
@@ -47,6 +53,10 @@ function confirm(topic, { live, warnings }, onWritten) {
         warnings.map(text => element('p.banner.warning', sentence(text))),
         line,
     ], 'Send', async () => {
+        if ((await find(topic, wanted, line, ends)).live.length > 0) {
+            throw new Error('nothing was sent, because the key has a new value. Cancel, and start again');
+        }
+        if (!line.isConnected) return;
         let written;
         for (const { partition, keyBase64, headers } of live) {
             written = await post(line, 'records', { topic }, { partition, keyBase64, headers, value: null });
@@ -62,9 +72,10 @@ export function deleteKey(topic, record, onWritten) {
             'and in all versions of its schema. Nothing changes yet.'),
         line,
     ], 'Find the key', async () => {
-        const result = await find(topic, record, line);
+        const wanted = await keyOf(topic, record);
+        const result = await find(topic, wanted, line);
         if (!line.isConnected) return;
         if (result.live.length === 0) throw new Error(['the key is already deleted', ...result.warnings].join('; '));
-        confirm(topic, result, onWritten);
+        confirm(topic, wanted, result, onWritten);
     });
 }

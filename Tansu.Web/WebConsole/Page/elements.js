@@ -77,12 +77,25 @@ export function form(fields, action, submit, ...buttons) {
     return element('form.stack', { onsubmit }, fields, failure, element('div.row', confirm, buttons));
 }
 
+// Two clicks count as a double click within 500 ms.
+const SETTLE_MS = 600;
+
+// The rest of a double click, or of a held key, was meant for the button that opened the dialog.
+function requireFreshInput(dialog) {
+    const confirm = dialog.querySelector('button.primary');
+    confirm.disabled = true;
+    setTimeout(() => (confirm.disabled = false), SETTLE_MS);
+    confirm.onclick = event => event.detail <= 1;
+    dialog.onkeydown = event => !(event.repeat && event.key === 'Enter' && event.target.type !== 'textarea');
+}
+
 // Opens a form in a dialog, which closes when `submit` has succeeded, unless that gives false. Returns the form.
 export function ask(heading, fields, action, submit) {
     const dialog = element('dialog', { ariaLabel: heading, onclose: () => dialog.remove() });
     const close = () => dialog.close();
     const onSubmit = values => submit(values).then(result => result === false || close());
     dialog.append(form([element('h2', heading), ...fields], action, onSubmit, button('Cancel', close)));
+    requireFreshInput(dialog);
     document.querySelector('main').append(dialog);
     dialog.showModal();
     return dialog.firstChild;

@@ -10,7 +10,7 @@ import { firstOffset } from './record.js';
 import { shareCards, wayBack } from './settings.js';
 import { filtered, none, table } from './tables.js';
 import { topicHead } from './topics.js';
-import { progress, withoutFlags } from './waiting.js';
+import { fitting, progress, withoutFlags } from './waiting.js';
 
 // The page keeps an hour of lags for each of these partitions.
 const MAX_TRAILS = 1000;
@@ -60,12 +60,27 @@ export function readers({ name: topic, live }) {
     return [topicHead(topic, 'readers', filter), list];
 }
 
+function effectsOf({ removedMembers, skippedRecords, repeatedRecords, expiredRecords }) {
+    const isRunning = removedMembers > 0;
+    return [
+        skippedRecords > 0 && `This skips ${counted(skippedRecords, 'record')} that the group has not committed.`,
+        repeatedRecords > 0 && `This repeats ${counted(repeatedRecords, 'record')}`
+            + `${isRunning ? ', and those that the group reads until you confirm' : ''}.`,
+        isRunning && expiredRecords > 0
+            && `Its consumers may still hold ${counted(expiredRecords, 'deleted record')}, and would drop them.`,
+    ].map(text => text && element('p.banner.warning', text));
+}
+
 function confirmPlan(parameters, plan, onDone, action = 'Reset') {
     const work = progress();
-    const { removedMembers } = plan.groups[0];
+    const { removedMembers, partitions } = plan.groups[0];
+    const offsets = Object.create(null);
+    for (const row of partitions) (offsets[row.topic] ??= []).push([row.partition, row.committed, row.new]);
+    const body = fitting(offsets, 'choose one topic, or use tansu group reset-offsets');
     agree('Preview', [
         note(`Nothing has changed yet. These are the offsets of ${parameters.group}.`),
         ...(plan.notices ?? []).map(text => element('p.banner.warning', sentence(withoutFlags(text)))),
+        ...effectsOf(plan.groups[0]),
         removedMembers > 0 && element('p.banner.warning',
             `The group is running, with ${counted(removedMembers, 'member')}. `,
             'Consumers lose all their partitions, and rejoin at these offsets, usually within 15 s. ',
@@ -73,14 +88,14 @@ function confirmPlan(parameters, plan, onDone, action = 'Reset') {
             'rejoined, so an application that does not catch a failed commit exits, and needs a restart.'),
         parameters.to === 'time' && parameters.value > Date.now()
             && element('p.banner.warning', `${time(parameters.value)} is in the future, so this skips to the end.`),
-        table(plan.groups[0].partitions, 'No partitions.', {
+        table(partitions, 'No partitions.', {
             Topic: row => row.topic,
             '#Partition': row => row.partition,
             '#Committed': [row => row.committed, number],
             '#New': [row => row.new, number],
         }),
         work,
-    ], action, () => work.post('reset', { ...parameters, rejoin: true }).then(onDone));
+    ], action, () => work.post('reset', { ...parameters, rejoin: true, seen: removedMembers }, body).then(onDone));
 }
 
 // Asks for a topic and further fields, and then shows the plan. `targetOf` makes `to` and `value` from the fields.
@@ -102,6 +117,14 @@ export const resetAsOf = (group, timeMs) => askForReset(`Restore the offsets of 
     () => ({ to: 'as-of', value: timeMs }),
     () => (location.hash = address('group', group)));
 
+// Proposes only the topic or partition that a reset's audit record names, so that the others repeat nothing.
+export function undoReset(group, timeMs, details) {
+    const { topic, partition } = resetAsOf(group, timeMs);
+    const places = /(…|more)$/.test(details) ? [] : [...details.matchAll(/([\w.-]+):(\d+) (?:from|to) /g)];
+    if (new Set(places.map(([, name]) => name)).size === 1) topic.value = places[0][1];
+    if (places.length === 1) partition.value = places[0][2];
+}
+
 function reset(group, onDone) {
     const form = askForReset('Reset offsets', group, [
         choice('Move to', 'to', Object.entries(TARGETS)),
@@ -115,7 +138,7 @@ function reset(group, onDone) {
     form.onchange();
 }
 
-function skip(group, { topic, partition, next }, onDone) {
+function skip(group, { topic, partition, committed, next }, onDone) {
     ask('Skip a record', [
         note(`Moves ${group} past its first uncommitted record in partition ${partition} of ${topic}. `,
             'The record stays in the topic.'),
@@ -125,7 +148,12 @@ function skip(group, { topic, partition, next }, onDone) {
         const value = await firstOffset(topic, partition, next) + 1;
         const parameters = { group, topic, partition, to: 'offset', value };
         const plan = await get('reset', { ...parameters, rejoin: true });
-        if (plan.groups[0].partitions[0].committed >= value) throw new Error('the group has already passed it');
+        const { expiredRecords, partitions: [present] } = plan.groups[0];
+        if (present.committed !== committed) throw new Error(`the group has moved on from offset ${committed}`);
+        if (expiredRecords > 0) {
+            throw new Error('that record has been deleted, so it cannot be skipped alone. "Reset offsets" also drops '
+                + `the other deleted records that the consumer has fetched, up to ${number(expiredRecords)}`);
+        }
         confirmPlan(parameters, plan, onDone, 'Skip');
     });
 }

@@ -1,13 +1,18 @@
 // Shows the cluster's past: the history with its forks, the deleted topics, and the audit trail with the ways back.
 // Describing the history costs dozens of requests to the store, so each page does it only when it is opened.
-import { get } from './api.js';
-import { agree, ask, card, element, field, link, note, rowButton, title, unbroken } from './elements.js';
-import { bytes, duration, time, timeWithUnit } from './format.js';
+import { getPages } from './api.js';
+import {
+    agree, ask, button, card, element, field, link, note, rowButton, timeField, title, unbroken,
+} from './elements.js';
+import { bytes, duration, parseTime, time, timeWithUnit } from './format.js';
 import { moment } from './moments.js';
-import { resetAsOf } from './groups.js';
+import { resetAsOf, undoReset } from './groups.js';
 import { restore, undelete } from './restore.js';
 import { filtered, none, table } from './tables.js';
 import { progress } from './waiting.js';
+
+// As many as the audit trail keeps of one kind.
+const MAX_CHANGES = 1000;
 
 const lengthText = ms => (ms === 0 ? 'none' : duration(ms));
 
@@ -29,7 +34,7 @@ function confirmLength(length, { previous, lengthMs, wantedMs, oldestMs }, onDon
             `The recovery window will grow, starting from ${time(previous.oldestMs)}. `,
             `Deleted records stay in the store ${duration(lengthMs - previous.lengthMs)} longer.`),
         work,
-    ], 'Save', () => work.post('history-length', { length }).then(onDone));
+    ], 'Save', () => work.post('history-length', { length, seen: previous.lengthMs }).then(onDone));
 }
 
 function setLength({ isDefault, wantedMs }, onDone) {
@@ -103,19 +108,26 @@ const WAYS_BACK = new Map([
     ['change topic configs', ['Restore', restore]],
     ['delete group', ['Restore offsets', resetAsOf]],
     ['delete offsets', ['Restore offsets', resetAsOf]],
+    ['reset offsets', ['Restore offsets', undoReset]],
 ]);
 
-function wayBack({ action, subject, timeMs }, oldestMs) {
+function wayBack({ action, subject, details, timeMs }, oldestMs) {
     if (!WAYS_BACK.has(action) || oldestMs === undefined) return null;
     if (timeMs < oldestMs) return element('small', 'Outside the recovery window');
     const [text, open] = WAYS_BACK.get(action);
-    return rowButton(text, `${subject} as before ${time(timeMs)}`, () => open(subject, timeMs));
+    return rowButton(text, `${subject} as before ${time(timeMs)}`, () => open(subject, timeMs, details));
 }
+
+// The audit trail drops records in a flood, such as a large cleanup, but the recovery window still has the offsets.
+const restoreGroup = () => ask('Restore the offsets of a group', [
+    field('Group', { name: 'group', required: true, autocapitalize: 'none' }),
+    timeField('Time', 'typed'),
+], 'Continue', async ({ group, typed }) => resetAsOf(group, parseTime(typed)));
 
 export function audit({ live, once }) {
     const work = progress();
     let oldestMs;
-    const load = async () => (await get('audit')).changes.reverse();
+    const load = async () => (await getPages('audit', {}, MAX_CHANGES))[0].changes.reverse();
     const [filter, list] = filtered(live, load, (changes, keep) =>
         card(null, table(keep(changes), none(changes, 'No changes yet.'), {
             '#Time': [change => change.timeMs, moment],
@@ -131,8 +143,8 @@ export function audit({ live, once }) {
         return note(link('recovery', undefined, 'The recovery window'), ` starts at ${time(oldestMs)}.`);
     }, error => note(`Nothing can be undone from here: ${error.message}`)));
     return [
-        title('Audit', filter),
-        note('The last 200 administrative changes, newest first. "tansu audit" shows more.'),
+        title('Audit', filter, button('Restore a group…', restoreGroup)),
+        note('Administrative changes, newest first. "tansu audit" may show older ones.'),
         work,
         reach,
         list,

@@ -119,7 +119,9 @@ export function resend(heading, selection, query, ranges) {
         partitionerChoice(),
         line,
     ], 'Show preview', async ({ target, partitioner }) => {
-        const targeted = { decode: true, readable: true, ...query, target: target.trim() || undefined };
+        // With `now`, a condition such as timestamp<-1m selects the same records in the preview and in the resend.
+        const targeted =
+            { decode: true, readable: true, now: Date.now(), ...query, target: target.trim() || undefined };
         const { counts, empty, notes } =
             await preview({ ...targeted, partitioner: partitioner || undefined }, ranges, line);
         if (!line.isConnected) return;

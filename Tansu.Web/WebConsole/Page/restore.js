@@ -1,5 +1,5 @@
 // Undeletes a topic, or restores it as it was at a time, after showing the plan.
-import { agree, ask, element, field, note, timeField } from './elements.js';
+import { agree, ask, check, element, field, note, timeField } from './elements.js';
 import { bytes, counted, number, parseTime, time } from './format.js';
 import { address } from './place.js';
 import { progress } from './waiting.js';
@@ -29,6 +29,8 @@ function confirmPlan(action, parameters, plan) {
         element('p.banner.warning', plan.configs['retention.ms'] === '-1' && plan.configs['retention.bytes'] === '-1'
             ? 'The topic gets a new id, and keeps its records until you delete it or set a retention.'
             : 'The topic gets a new id, and its retention applies immediately.'),
+        action === 'Restore' && plan.groups.length > 0 && element('p.banner.warning',
+            `These groups have a lag in ${plan.name} until they read it or you delete it, which can raise alerts.`),
         ...plan.warnings.map(warning => element('p.banner.warning', warning)),
         work,
     ], action, async () => {
@@ -51,9 +53,11 @@ export function restore(topic, timeMs) {
             'Existing records are not changed.'),
         !timeMs && timeField('Time', 'typed'),
         nameField(`${topic}-restored`),
+        check('Restore group offsets too', 'offsets', 'true'),
+        element('small', 'Only for consumers that will switch to the new topic.'),
         work,
-    ], 'Show preview', async ({ as, typed }) => {
-        const parameters = { topic, as, at: timeMs ?? parseTime(typed) };
+    ], 'Show preview', async ({ as, typed, offsets }) => {
+        const parameters = { topic, as, at: timeMs ?? parseTime(typed), withoutOffsets: !offsets };
         confirmPlan('Restore', parameters, await work.get('restore', parameters));
     });
 }

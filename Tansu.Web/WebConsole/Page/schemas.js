@@ -32,7 +32,13 @@ function register(name, latest, onDone) {
         const subject = name ?? values.subject.trim();
         const references = values.references.split('\n').filter(line => line.trim()).map(referenceOf);
         const body = { schemaType: values.format, schema: values.schema, references };
-        onDone(subject, (await change('POST', 'subject', { subject }, body)).version);
+        const seen = latest?.version ?? 0;
+        const { version } = await change('POST', 'subject', { subject, seen }, body);
+        if (version <= seen) {
+            throw new Error(`nothing was registered, because this schema is already version ${version}. `
+                + `Version ${seen} remains the latest`);
+        }
+        onDone(subject, version);
     });
     form.format.value = latest?.format ?? 'AVRO';
 }

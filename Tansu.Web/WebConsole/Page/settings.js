@@ -5,7 +5,7 @@ import { bytes, counted, duration, number, sentence, sizeWithUnit, timeWithUnit 
 import { address } from './place.js';
 import { filtered, table } from './tables.js';
 import { lacksUnit, topicHead, unitWarning } from './topics.js';
-import { progress } from './waiting.js';
+import { fitting, progress } from './waiting.js';
 
 const SOURCES = {
     DYNAMIC_TOPIC_CONFIG: 'this topic',
@@ -84,10 +84,11 @@ const settingsTable = (configs, save) => table(configs, 'Nothing matches the fil
 });
 
 // Saves a value, but asks first if it lacks a unit or deletes records.
-async function set(topic, config, typed, onDone) {
-    const { name } = config;
+async function set(topic, { name }, typed, onDone) {
     const plan = await get('config-plan', { topic, name, value: typed || undefined });
-    const save = () => change('PATCH', 'topics', { topic }, { [name]: plan.value }).then(onDone);
+    // The list's value may be older than the plan.
+    const config = (await get('configs', { topic })).configs.find(one => one.name === name);
+    const save = () => change('PATCH', 'topics', { topic, seen: plan.seen }, { [name]: plan.value }).then(onDone);
     const records = counted(plan.records, 'record');
     const compacts = plan.compacts && plan.records > 0;
     const dropsRows = name === 'tansu.lake.retention.ms' && (plan.value ?? -1) >= 0
@@ -111,13 +112,6 @@ async function recordsIn(topic) {
     return counted(partitions.reduce((sum, row) => sum + row.latest - row.earliest, 0), 'record');
 }
 
-// Tells the number of records as soon as the broker does. The dialog does not wait for that.
-function lossOf(topic) {
-    const loss = note('This deletes all its records.');
-    recordsIn(topic).then(records => (loss.textContent = `This deletes ${records}.`), () => {});
-    return loss;
-}
-
 // Tells whether the deletion can be undone. The first sentence stays for a user who may not ask about the history.
 export function wayBack(page) {
     const way = note(
@@ -131,26 +125,47 @@ export function wayBack(page) {
     return [way, work];
 }
 
-const destroy = (action, topic, remarks, submit) => ask(`${action} ${topic}`, [
-    lossOf(topic),
-    ...remarks,
-    field("Type the topic's name", { name: 'typed', autocomplete: 'off' }),
-], action, async ({ typed }) => {
-    if (typed !== topic) throw new Error('the name does not match');
-    await submit();
-});
+export const RECREATION = 'Stop the producers and consumers first. With automatic topic creation, a running client '
+    + 're-creates a deleted topic. Once that has records, you can undelete the old one only under another name.';
 
-const remove = topic => destroy('Delete', topic, wayBack('Deleted topics'), async () => {
-    await change('DELETE', 'topics', { topic });
-    location.hash = '#topics';
-});
+// Shows the plan as soon as the broker has made it. `confirmationOf` checks it, and returns the function that executes.
+function destroy(action, topic, remarks, confirmationOf) {
+    const loss = note('This deletes all its records.');
+    const planning = get('deletion-plan', { topic }).then(plan => {
+        const execute = confirmationOf(plan);
+        loss.textContent = `This deletes ${counted(plan.records, 'record')}.`;
+        return execute;
+    });
+    const form = ask(`${action} ${topic}`, [
+        loss,
+        ...remarks,
+        field("Type the topic's name", { name: 'typed', autocomplete: 'off' }),
+    ], action, async ({ typed }) => {
+        if (typed !== topic) throw new Error('the name does not match');
+        await (await planning)();
+    });
+    planning.catch(error => form.replaceChildren(
+        form.firstChild,
+        element('p', { role: 'alert' }, sentence(error.message)),
+        element('div.row', button('Close', () => form.parentNode.close()))));
+}
+
+const remove = topic => destroy('Delete', topic, [
+    note('Records that arrive until you confirm are deleted too.'),
+    ...wayBack('Deleted topics'),
+    note(RECREATION),
+], ({ seen }) => () => change('DELETE', 'topics', { topic, seen }).then(() => (location.hash = '#topics')));
 
 const empty = topic => destroy('Empty', topic, [
-    note('The topic and its settings stay.'),
+    note('The topic and its settings stay, and so do records that arrive from now on.'),
     ...wayBack('Audit'),
-], async () => {
-    await change('POST', 'empty', { topic });
-    location.hash = address('records', topic);
+], ({ seen, ends, canEmpty }) => {
+    if (!canEmpty) {
+        throw new Error('this topic cannot be emptied, because its cleanup.policy lacks delete. '
+            + 'Set it to compact,delete first, or delete single keys');
+    }
+    const body = fitting(ends, 'use tansu topic delete-records');
+    return () => change('POST', 'empty', { topic, seen }, body).then(() => (location.hash = address('records', topic)));
 });
 
 export function settings({ name: topic, live }) {

@@ -7,6 +7,12 @@ import { duration, sentence } from './format.js';
 export const withoutFlags = text => text.replace(' (POLICY_VIOLATION)', '.').replace(' with --as', '')
     .replace('with --topic', 'in the field Topic').replace(/ with --to \(\w+\)/, '');
 
+// Returns the offsets of a preview as the body of its confirmation, which may have 64 KiB.
+export function fitting(offsets, advice) {
+    if (JSON.stringify(offsets).length > 65_536) throw new Error(`too many partitions for the console: ${advice}`);
+    return offsets;
+}
+
 // Makes a line for the progress. Its `get` and `post` ask until the work is done, or the line has left the page.
 export function progress(remark = '') {
     const text = element('span.muted.wide', { role: 'status' });
@@ -31,6 +37,6 @@ export function progress(remark = '') {
     }
     return Object.assign(line, {
         get: (path, parameters) => finish(get, path, parameters),
-        post: (path, parameters) => finish((...request) => change('POST', ...request), path, parameters),
+        post: (path, parameters, body) => finish((...request) => change('POST', ...request, body), path, parameters),
     });
 }

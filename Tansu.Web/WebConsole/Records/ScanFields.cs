@@ -19,12 +19,16 @@ internal sealed class ScanFields(HttpRequest request, Utf8JsonWriter json, int m
     /// <summary>A column of the list shows less than this.</summary>
     private const int CellBytes = 256;
 
+    /// <summary>The end of the year 9999.</summary>
+    private const long MaxNowMs = 253_402_300_799_999;
+
     private readonly JsonAnswer.LimitedBuffer _line = new(maxBytes);
 
     public FieldQuery Query { get; } = new(
         Parse(request, "where", FieldSyntax.Conditions),
         Parse(request, "fields", FieldSyntax.Paths),
-        WantsCsv(request));
+        WantsCsv(request),
+        request.Parameter("now") is null ? null : request.Number("now", 0, MaxNowMs));
 
     /// <summary>Whether each record is a line of CSV.</summary>
     public bool IsCsv { get; } = WantsCsv(request);
