@@ -59,6 +59,7 @@ let tests =
         TheirData.tests
         Tier.ci ConsoleApi.tests
         Tier.ci ConsoleGroups.tests
+        Tier.ci ConsolePlans.tests
         HttpPorts.tests
         Tier.ci ConsoleSchemas.tests
         JobQueue.heavy ConsolePages.tests

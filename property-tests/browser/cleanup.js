@@ -15,15 +15,11 @@ async function topics({ page, see, row, open, press, type }) {
     await page.getByLabel('Unused for').selectOption('');
 
     // The filter hides the selected topic of the shop, so it stays.
-    await press('Select all');
+    for (const name of ['shop.orders', 'ads.never', 'ads.emptied']) await page.getByLabel(`Select ${name}`).check();
+    assert.ok(await page.getByLabel('Select ads.read').isDisabled());
     await type('Filter', 'ads.');
-    await page.getByLabel('Select ads.written').press('Space');
-    await press('Delete 3 topics…');
-    await see('ads.emptied, ads.never, ads.read');
-    await see('In use now: 1 topic.');
-    await press('Cancel');
-    await page.getByLabel('Select ads.read').press('Space');
     await press('Delete 2 topics…');
+    await see('ads.emptied, ads.never');
     await see('Last use unknown: 1 topic.');
     await type('Type the number', '3');
     await press('Delete');
@@ -42,14 +38,13 @@ async function groups({ page, see, row, open, press, type }) {
     await press('Clean up');
     await row(/running .* in use$/);
     assert.deepEqual(await names(page), ['*', STRANGE, 'kept', 'running']);
-    await press('Select all');
-    await page.getByLabel('Select kept').press('Space');
+    for (const name of ['*', STRANGE]) await page.getByLabel(`Select ${name}`).press('Space');
     await fitsAndIsText(page);
-    await press('Delete 3 groups…');
-    await type('Type the number', '3');
+    await press('Delete 2 groups…');
+    await type('Type the number', '2');
     await fitsAndIsText(page);
     await press('Delete');
-    await see('Deleted 2 groups. 1 failed, such as running');
+    await see('Deleted 2 groups.');
     await page.locator('dialog[open]').waitFor({ state: 'detached' });
     assert.deepEqual(await names(page), ['kept', 'running']);
 }

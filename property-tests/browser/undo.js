@@ -12,13 +12,14 @@ async function nextSecond(page) {
     return new Date(ms).toISOString().slice(0, 19).replace(/:00$/, '');
 }
 
-async function undoFromAudit({ page, open, press }, change) {
+async function undoFromAudit({ page, open, press }, change, option) {
     await open('Audit');
     const way = page.getByRole('row', { name: change }).first().getByRole('button');
     await way.waitFor();
     await fitsAndIsText(page);
     await way.press('Enter');
     await fitsAndIsText(page);
+    if (option) await page.getByLabel(option).check();
     await press('Show preview');
 }
 
@@ -82,7 +83,7 @@ async function offsets(user, admin) {
 async function records(user, admin, time) {
     const { page, see, open, press, type } = user;
     await admin.deleteTopicRecords({ topic: 'orders', partitions: [{ partition: 0, offset: '3' }] });
-    await undoFromAudit(user, 'delete records orders');
+    await undoFromAudit(user, 'delete records orders', 'Restore group offsets too');
     await seePlan(user, '10 records in 1 partition', `Groups with restored offsets: ${STRANGE}`);
     assert.deepEqual(await admin.listTopics().then(names => names.filter(name => /^orders/.test(name))), ['orders']);
     await press('Restore');

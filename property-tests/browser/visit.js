@@ -6,6 +6,7 @@ const { chromium } = require('playwright-core');
 const { Kafka, logLevel } = require('../clients/node_modules/kafkajs');
 const { undo } = require('./undo');
 const scenes = {
+    ...require('./plans'),
     ...require('./letters'), ...require('./fields'),
     undo, ...require('./scenes'), ...require('./work'), ...require('./figures'), ...require('./screenshots'),
     ...require('./surveys'), ...require('./incident'), ...require('./remedies'), ...require('./cleanup'),

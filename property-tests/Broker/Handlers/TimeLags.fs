@@ -351,6 +351,10 @@ let private stories = [
     @ List.collect (fun seconds -> [ Become(Stuck false); Wait 10; Become Stopped; Wait seconds ]) restartPauses
     @ [ Wait 130 ]
 
+    "a consumer that crashes between two samples is stalled",
+    [ Write 0 ]
+    @ List.collect (fun seconds -> [ Become(Stuck false); Become Stopped; Wait seconds ]) restartPauses
+
     "a single restart is no stall",
     [
         Write 0

@@ -147,6 +147,31 @@ let tests =
 
             Expect.equal (offsetsOf world) [ 0, 5L; 1, 9L ] "the transaction counts only in its other partition"
 
+        testCase "does what its preview showed, or nothing"
+        <| fun () ->
+            let atTen = stable [ "m1" ] |> commits (commitOf "m1" 1 [ offset 1 0 10L ])
+
+            for seen, wanted, hadMembers, isMade in
+                [
+                    10L, 11L, true, true
+                    // The group has advanced within a skipped range, or before a replay.
+                    3L, 20L, true, true
+                    3L, 0L, true, true
+                    // The group has passed the skipped records, or was reset.
+                    3L, 4L, true, false
+                    3L, 10L, true, false
+                    3L, 3L, true, false
+                    12L, 13L, true, false
+                    -1L, 20L, true, false
+                    // A member has joined.
+                    10L, 11L, false, false
+                ] do
+                let world =
+                    atTen |> ask (ResetAsPreviewed([| offset 1 0 wanted |], [| seen |], hadMembers))
+
+                let expected = if isMade then [], [ 0, wanted ] else [ "m1" ], [ 0, 10L ]
+                Expect.equal (memberIds world, offsetsOf world) expected $"from {seen} to {wanted}"
+
         testCase "is a plain commit for a group without members"
         <| fun () -> Expect.equal (nothing |> reset |> inState "Empty" |> offsetsOf) [ 0, 5L ] "the offsets"
 

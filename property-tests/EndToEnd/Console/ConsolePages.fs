@@ -115,6 +115,8 @@ let tests =
 
         testCase "sorts topics and groups by their last use, and deletes several" (onDirectory "cleanup")
 
+        testCase "does what a preview showed, or nothing" (onDirectory "plans")
+
         testCase "asks for a login that outlasts a reload, and edits users, ACLs and quotas"
         <| fun () -> withLogin (play "login" ignore)
 

@@ -189,8 +189,15 @@ let private unseenReaders () =
         let found = json (run "topic list --unused 4s --json").Output
         column "topics" "name" found, undetermined found
 
+    let listedGroups () =
+        let found = json (run "group list --unused 4s --json").Output
+        column "groups" "group" found, undetermined found
+
     for line in [ "table -c tansu.lake=iceberg"; "assigned quiet" ] do
         Expect.equal (run $"topic create {line}").ExitCode 0 line
+
+    for name in [ "assigned"; "quiet" ] do
+        Expect.equal (run $"group reset-offsets {name} -t {name} --to-earliest --execute").ExitCode 0 name
 
     let idle () =
         listed () = ([ "assigned"; "quiet" ], [ "table" ])
@@ -201,6 +208,7 @@ let private unseenReaders () =
     |> ignore
 
     Expect.equal (listed ()) ([ "quiet" ], [ "assigned"; "table" ]) "after a fetch without records"
+    Expect.equal (listedGroups ()) ([ "quiet" ], [ "assigned" ]) "a group without members may be the reader's"
     broker.Until("the fetch is long ago", idle)
 
 let private patterns (site: Site) =
