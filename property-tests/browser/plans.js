@@ -251,13 +251,14 @@ async function users({ page, open, press, type, api, cancel }) {
 
 // Starts the groups whose stalls take 90 s to show, and returns the function that checks them.
 async function lateGroups(user) {
-    const { page, see, row, press, admin, create, send, commit, committed, cancel } = user;
+    const { page, see, row, press, api, create, send, commit, committed, cancel } = user;
     for (const topic of ['jobs', 'brief']) await create(topic).then(() => send(topic, 2000));
     for (const group of ['held', 'looping']) await commit(group, 'jobs', 3);
     for (const group of ['slow', 'lost']) await commit(group, 'brief', 3);
     const [held, slow] =
         await Promise.all([join(user, 'held', 'jobs'), join(user, 'slow', 'brief'), join(user, 'lost', 'brief')]);
-    await admin.deleteTopicRecords({ topic: 'brief', partitions: [{ partition: 0, offset: '1443' }] });
+    const { seen } = await api('GET', 'deletion-plan', { topic: 'brief' });
+    await api('POST', 'empty', { topic: 'brief', seen }, [1443]);
     let isOver = false;
     const working = (async () => {
         for (let offset = 4; !isOver; await sleep(3000)) await slow.commit(offset++);
