@@ -82,7 +82,10 @@ let internal reset (context: GroupContext) (offsets: OffsetToCommit[]) (group: G
 /// A running group commits all the time, so it may advance unless that turns the reset into a step back.
 let matchesPreview (hadMembers: bool) (seen: int64) (wanted: int64) (committed: int64) =
     committed = seen
-    || (hadMembers && 0L <= seen && seen < committed && (wanted < seen || committed < wanted))
+    || (hadMembers
+        && 0L <= seen
+        && seen < committed
+        && (wanted < seen || committed < wanted))
 
 /// Judges `ResetAsPreviewed`.
 let internal resetAsPreviewed context (offsets: OffsetToCommit[]) (seen: int64[]) (hadMembers: bool) (group: Group) =

@@ -30,7 +30,14 @@ let private resets () =
     let confirmed = $"{reset}&to=latest&seen=0"
     rejects api 422 "has moved on to offset 3" ("POST", confirmed, """{"t":[[0,2,5]]}""")
 
-    for body in [ ""; "[]"; """{"t":[[0,3]]}"""; """{"t":[[0,3,-1]]}"""; """{"t":[[0,3,4],[0,3,5]]}""" ] do
+    for body in
+        [
+            ""
+            "[]"
+            """{"t":[[0,3]]}"""
+            """{"t":[[0,3,-1]]}"""
+            """{"t":[[0,3,4],[0,3,5]]}"""
+        ] do
         rejects api 400 "the body must be" ("POST", confirmed, body)
 
     let made = api.Must("POST", confirmed, """{"t":[[0,3,5]]}""")
