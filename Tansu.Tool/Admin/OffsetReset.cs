@@ -83,7 +83,7 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         }
 
         output.Table(table);
-        if (!execute && !output.IsJson)
+        if (!execute)
         {
             done.ForEach(one => NoteEffects(one, isRelative ? _lookup.TimeOf(target) : null));
         }
@@ -140,19 +140,18 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
         });
     }
 
-    // Scripts parse the table, so these are notices.
     private void NoteEffects(Done plan, long? timeMs)
     {
         if (plan.Skipped + plan.Repeated > 0)
         {
             var asOf = timeMs is { } ms ? $", as with --to-datetime {HistoryText.Moment(ms)}" : "";
-            output.Notice($"group {plan.Group}: records to skip: {plan.Skipped}, to repeat: {plan.Repeated}{asOf}");
+            output.Line($"Group {plan.Group} would skip {plan.Skipped} and repeat {plan.Repeated} records{asOf}.");
         }
 
         if (plan is { Members: > 0, Expired: > 0 })
         {
-            output.Notice($"group {plan.Group}: deleted records that its consumers may still hold, and would drop: "
-                + $"{plan.Expired}");
+            output.Line(
+                $"The consumers of {plan.Group} may still hold {plan.Expired} deleted records, and would drop them.");
         }
     }
 

@@ -291,7 +291,7 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
         });
         foreach (var condition in !isExecuted && _planned > 0 ? source.FixedTimes : [])
         {
-            output.Notice($"to select the same records later, replace the relative time by --where '{condition}'");
+            output.Line($"To select the same records later, replace the relative time by --where '{condition}'.");
         }
     }
 
