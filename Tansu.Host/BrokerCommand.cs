@@ -96,6 +96,7 @@ public static class BrokerCommand
         using var health = HealthCheck.TryServe(metrics.ProblemAsync);
         await using var metricsListener = StartMetrics(options, tls, metrics, disruptions, heapBytes, log);
         await using var registryPort = StartRegistry(options, tls, metrics, disruptions, heapBytes, log);
+        await using var posts = ProduceListener.TryStart(options, tls, memory, disruptions, log);
 
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
         using var forTools = kafka.IsImage ? LocalListeners.TryServe(bound) : null;
@@ -107,7 +108,7 @@ public static class BrokerCommand
             Tune = cluster => cluster with { IsTooOldAsync = older.IsTooOldAsync },
             Download = KeyDownload.GetAsync,
             Observer = new HostObserver(
-                tasks, listeners, tls, metrics, metricsListener, outOfMemory, heapBytes, startedAt),
+                tasks, listeners, tls, metrics, metricsListener, posts?.Site, outOfMemory, heapBytes, startedAt),
         };
         log.Debug("The heap may grow to {HeapBytes} bytes: {Memory}", heapBytes, memory);
         if (!await new BrokerRuntime(ports).RunAsync(signalled).ConfigureAwait(false))
@@ -171,7 +172,7 @@ public static class BrokerCommand
         var port = new HttpPort(address, "--schema-registry-listener-url", tls, perAddress, log, TimeProvider.System)
         {
             Disruptions = disruptions,
-            MaxConnections = HttpSlots.LimitFor(heapBytes),
+            Limits = new(HttpSlots.LimitFor(heapBytes)),
         };
         var site = WebWiring.RegistryOf(() => metrics.Broker, options, port.IsLoopback);
         port.Start(_ => site);

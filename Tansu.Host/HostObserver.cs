@@ -15,6 +15,7 @@ using Tansu.Host.Startup;
 using Tansu.Web;
 using Tansu.Web.Charts;
 using Tansu.Web.Http;
+using Tansu.Web.Producing;
 using Tansu.Web.Surveys;
 using Tansu.Web.Tables;
 
@@ -28,6 +29,7 @@ internal sealed class HostObserver(
     ServerTls? tls,
     BrokerMetrics metrics,
     MetricsListener? port,
+    ProduceSite? posts,
     OutOfMemoryExit outOfMemory,
     long heapBytes,
     long startedAt) : BrokerObserver
@@ -81,6 +83,7 @@ internal sealed class HostObserver(
             ? WebWiring.ConsoleOf(broker, apis, listeners.Budget, metrics, _surveys.Surveyor, charts, heapBytes)
             : null;
         port?.Serve(console, CatalogOf(broker));
+        posts?.Open(WebWiring.ProducerOf(broker, apis, listeners.Budget));
         metrics.Open(broker, apis);
         broker.Log.Event("broker.started").Information(
             "Tansu {Version} listens on {Listener}, advertised as {Advertised}, store {Store}, cluster {ClusterId}, started in {ElapsedMs} ms",
@@ -99,6 +102,7 @@ internal sealed class HostObserver(
     {
         Array.ForEach(_running, static one => one.Dispose());
         (_running, _surveys, _startedAt) = ([], default, Stopwatch.GetTimestamp());
+        posts?.Close(isStopping);
         if (isStopping)
         {
             metrics.Stop();

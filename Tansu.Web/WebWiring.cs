@@ -3,10 +3,12 @@ using Tansu.Broker.Handlers;
 using Tansu.Broker.Network;
 using Tansu.Broker.Operations;
 using Tansu.Broker.Requests;
+using Tansu.Broker.Runtime;
 using Tansu.CommandLine;
 using Tansu.Lake.Storage;
 using Tansu.Web.Charts;
 using Tansu.Web.Http;
+using Tansu.Web.Producing;
 using Tansu.Web.SchemaApi;
 using Tansu.Web.Surveys;
 using Tansu.Web.Tables;
@@ -107,6 +109,20 @@ internal static class WebWiring
                 UsageOf(broker, "schema-registry"))
             : null;
     }
+
+    /// <summary>Creates the way from the HTTP listener to the Produce handler.</summary>
+    public static HttpProducer ProducerOf(BrokerCore broker, ApiTable apis, RequestBudget budget) => new(
+        broker.Cluster,
+        broker.Settings,
+        broker.Topics,
+        broker.Authorizer,
+        broker.Quotas,
+        BrokerWiring.DispatcherOf(broker, apis),
+        budget)
+    {
+        Logins = broker.Logins,
+        Clock = broker.TimeProvider,
+    };
 
     /// <summary>Creates the schema registry's API, which has no state of its own.</summary>
     public static RegistryApi RegistryApiOf(BrokerCore broker) =>

@@ -30,6 +30,11 @@ internal sealed class ProducerWatches(
     /// <summary>Finds the watch for a producer's request; null on a fast store.</summary>
     public ProducerWatch? Of(RequestContext context, bool mayBeAlias = false)
     {
+        if (context.Connection.IsOverHttp)
+        {
+            return null;
+        }
+
         if (!_watches.TryGetValue(context.Connection, out var watch) && (mayBeAlias || IsSlowFor(context.Connection)))
         {
             watch = new ProducerWatch(this, context.Connection, new ProducerAdvice(advice, nodesFor));

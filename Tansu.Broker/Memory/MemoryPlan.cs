@@ -31,6 +31,9 @@ internal sealed record MemoryPlan
     /// <summary>The part of <see cref="ConnectionBytes"/> that stays in the heap. 10 KiB.</summary>
     private const long ConnectionHeapBytes = 10 * 1024;
 
+    /// <summary>The heap for each connection of the HTTP listener, of which a waiting post takes a tenth.</summary>
+    private const long HeapBytesPerPost = 192 * 1024;
+
     /// <summary>The memory of a client's use of one quota, with a long client id.</summary>
     private const long QuotaUseBytes = 1280;
 
@@ -118,6 +121,12 @@ internal sealed record MemoryPlan
     /// <summary>Parsed schemas and records, and the answers of HTTP. Bodies and answers get shares beside it.</summary>
     public required long WorkBytes { get; init; }
 
+    /// <summary>The <see cref="HttpMemory"/> of <c>--http-listener-url</c>; 0 without that listener.</summary>
+    public long PostBytes { get; init; }
+
+    /// <summary>The most connections of that listener; 0 without it.</summary>
+    public int PostConnections { get; init; }
+
     /// <summary>Remembered verdicts about permissions.</summary>
     public required long VerdictBytes { get; init; }
 
@@ -161,12 +170,19 @@ internal sealed record MemoryPlan
         var smallRequestBytes = Math.Min(128 * MiB, heapBytes / 16);
         var beginningBytes = Math.Min(32 * MiB, heapBytes / 32);
 
+        // Bodies take a quarter of their memory, and as much again while they become batches.
+        var takesPosts = options.Get(BrokerFlags.HttpListenerUrl) is not null;
+        var postBytes = takesPosts ? Math.Min(256 * MiB, heapBytes / 8) : 0;
+        var postConnections = takesPosts ? (int)Math.Min(4096, heapBytes / HeapBytesPerPost) : 0;
+
         // A store in memory is often full. Beside it, the state has only its spare share to itself.
         var storeBytes = kind == StoreKind.Memory ? heapBytes / 2 : 0;
         var fixedBytes = storeBytes
             + (storeBytes > 0 ? MemoryStore.SpareStateBytesOf(storeBytes) : stateBytes * copies)
             + standbyBytes
             + (options.Has(BrokerFlags.LakeUrl) ? lakeBytes : 0)
+            + (postBytes / 2)
+            + (postConnections * HeapBytesPerPost / 10)
             + smallRequestBytes
             + beginningBytes;
 
@@ -231,6 +247,8 @@ internal sealed record MemoryPlan
             OversizedBytes = oversizedBytes,
             MessageBytes = Math.Min(1024 * MiB, heapBytes / 4),
             WorkBytes = Math.Min(1024 * MiB, heapBytes / 4),
+            PostBytes = postBytes,
+            PostConnections = postConnections,
             VerdictBytes = Math.Min(16 * MiB, heapBytes / 32),
             QuotaUses = (int)Math.Min(QuotaSettings.UsualUses, heapBytes / 32 / QuotaUseBytes),
             FetchSessionPartitions = Math.Min(1_000_000, heapBytes / 64 / SessionPartitionBytes),

@@ -67,6 +67,9 @@ public sealed record ConnectionInfo(long Id, string RemoteAddress, string Listen
     /// <summary>Whether the client says that it is Tansu's tool or console. Any client can say so.</summary>
     public bool IsOwnTool => Software.StartsWith("tansu ", StringComparison.Ordinal);
 
+    /// <summary>Whether this stands for one post over HTTP, whose sender has no window and gets no metadata.</summary>
+    public bool IsOverHttp { get; init; }
+
     /// <summary>The API of the newest request; null before the first.</summary>
     public string? LastApi { get; set; }
 

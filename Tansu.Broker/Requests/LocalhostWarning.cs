@@ -21,7 +21,7 @@ internal sealed class LocalhostWarning(IReadOnlyList<Listener> listeners, ILogge
     /// <summary>Checks the addresses that a client is told.</summary>
     public void Check(ConnectionInfo client, LiveNodes nodes)
     {
-        if (IPAddress.IsLoopback(client.Address) || Volatile.Read(ref _isWritten) != 0)
+        if (client.IsOverHttp || IPAddress.IsLoopback(client.Address) || Volatile.Read(ref _isWritten) != 0)
         {
             return;
         }

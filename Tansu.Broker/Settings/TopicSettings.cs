@@ -11,7 +11,6 @@ namespace Tansu.Broker.Settings;
 /// </summary>
 internal sealed class TopicSettings
 {
-    private readonly int _maxMessageBytes;
     private readonly long _timestampBeforeMaxMs;
     private readonly long _timestampAfterMaxMs;
     private readonly bool _isCompacted;
@@ -23,7 +22,7 @@ internal sealed class TopicSettings
     {
         Defaults = defaults;
         SchemaRules = Domain.Schemas.SchemaRules.ofTopic(topic, configs);
-        _maxMessageBytes = (int)Number(configs, "max.message.bytes");
+        MaxMessageBytes = (int)Number(configs, "max.message.bytes");
         _timestampBeforeMaxMs = Number(configs, "message.timestamp.before.max.ms");
         _timestampAfterMaxMs = Number(configs, "message.timestamp.after.max.ms");
         var cleanup = CleanupModule.ofConfigs(configs);
@@ -42,6 +41,9 @@ internal sealed class TopicSettings
             _ => (CompressionSetting?)null,
         };
     }
+
+    /// <summary>The largest batch (<c>max.message.bytes</c>).</summary>
+    public int MaxMessageBytes { get; }
 
     /// <summary>The codec of stored batches; null if they keep the producer's.</summary>
     public CompressionSetting? Compression { get; }
@@ -69,7 +71,7 @@ internal sealed class TopicSettings
     {
         var limits = new RecordBatchLimits
         {
-            MaxBatchBytes = _maxMessageBytes,
+            MaxBatchBytes = MaxMessageBytes,
             AllowsZstd = allowsZstd,
             RequiresKeys = _isCompacted,
         };

@@ -258,6 +258,25 @@ let SchemaRegistryListenerUrl =
          0 picks a free port."
     |> explained "See [schemas](../guides/schemas.md)."
 
+let HttpListenerUrl =
+    flag
+        listeners
+        "--http-listener-url"
+        (Kind.make "url" (Value.httpAddressOrNone 8082))
+        (Described((null: HttpAddress | null), "none"))
+        "The address for webhooks and other producers over HTTP, such as tcp://0.0.0.0:8082. With tls:// the port \
+         speaks HTTPS. Port 0 picks a free port."
+    |> explained "See [webhooks and files](../guides/webhooks-and-files.md)."
+
+let HttpAllowAnonymous =
+    flag
+        listeners
+        "--http-allow-anonymous"
+        Kind.boolean
+        (Default "false")
+        "Whether other machines may post to --http-listener-url on a broker without logins. Use it only on a private \
+         network."
+
 let WebConsole =
     flag
         listeners

@@ -45,7 +45,11 @@ type BrokerOptions = {
 
     /// Whether a port speaks HTTPS.
     member options.EncryptsHttp =
-        [ BrokerFlags.MetricsListenerUrl; BrokerFlags.SchemaRegistryListenerUrl ]
+        [
+            BrokerFlags.MetricsListenerUrl
+            BrokerFlags.SchemaRegistryListenerUrl
+            BrokerFlags.HttpListenerUrl
+        ]
         |> List.exists (fun flag ->
             match options.Get flag with
             | null -> false

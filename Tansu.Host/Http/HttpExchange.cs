@@ -10,7 +10,8 @@ namespace Tansu.Host.Http;
 /// <summary>Keeps the body, the work and the answer of one request within the <see cref="HttpMemory"/>.</summary>
 /// <param name="memory">The budgets; null while the broker starts, when sites read and answer little.</param>
 /// <param name="connection">The request's connection.</param>
-internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection) : IDisposable
+/// <param name="freeBodyBytes">The largest body that needs no budget.</param>
+internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection, int freeBodyBytes) : IDisposable
 {
     /// <summary>The largest body or answer that needs no budget. The number of requests bounds these.</summary>
     public const int FreeBytes = 64 * 1024;
@@ -39,7 +40,7 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
 
         // A further byte shows that a body in chunks is too long. A client gets no budget before it has sent a part.
         var mostBytes = (int)(length ?? (maxBytes + 1));
-        var bytes = new byte[Math.Min(mostBytes, FreeBytes + 1)];
+        var bytes = new byte[Math.Min(mostBytes, freeBodyBytes + 1)];
         connection.Slot.Begin(HttpWait.Client);
         var count = await body.ReadAtLeastAsync(bytes, bytes.Length, false, connection.ConnectionClosed);
         if (count == bytes.Length && count < mostBytes)

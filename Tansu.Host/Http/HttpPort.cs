@@ -60,8 +60,8 @@ internal sealed class HttpPort : IAsyncDisposable
     /// <summary>The record by which stale requests are recognized; null to drop none.</summary>
     public Disruptions? Disruptions { get; init; }
 
-    /// <summary>The most connections that are served. Others wait.</summary>
-    public int MaxConnections { get; init; } = HttpSlots.MinLimit;
+    /// <summary>The limits of connections and requests.</summary>
+    public HttpLimits Limits { get; init; } = new(HttpSlots.MinLimit);
 
     /// <summary>Whether only this machine can reach the port.</summary>
     public bool IsLoopback => IPAddress.IsLoopback(_socket.Address.Address);
@@ -70,7 +70,7 @@ internal sealed class HttpPort : IAsyncDisposable
     /// <param name="siteOf">Finds the site that answers a path.</param>
     public void Start(Func<string, IHttpSite> siteOf)
     {
-        _server = new(() => HttpServer.StartAsync(siteOf, Complain));
+        _server = new(() => HttpServer.StartAsync(siteOf, Limits, Complain));
         _accepting = AcceptAllAsync();
     }
 
@@ -92,10 +92,10 @@ internal sealed class HttpPort : IAsyncDisposable
     private async Task AcceptAllAsync()
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        using var slots = new HttpSlots(MaxConnections, _timeProvider, WarnOfEviction);
+        using var slots = new HttpSlots(Limits.MaxConnections, _timeProvider, WarnOfEviction);
 
         // Connections without a slot hold no buffer.
-        using var room = new SemaphoreSlim(MaxConnections + Backlog);
+        using var room = new SemaphoreSlim(Limits.MaxConnections + Backlog);
         while (!_stopping.IsCancellationRequested)
         {
             try
@@ -116,7 +116,7 @@ internal sealed class HttpPort : IAsyncDisposable
             }
         }
 
-        for (var index = 0; index < MaxConnections + Backlog; index++)
+        for (var index = 0; index < Limits.MaxConnections + Backlog; index++)
         {
             await room.WaitAsync();
         }

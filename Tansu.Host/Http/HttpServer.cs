@@ -37,22 +37,23 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
         "internal error; see the broker's log\n");
 
     private readonly Func<string, IHttpSite> _siteOf;
+    private readonly HttpLimits _limits;
     private readonly Action<Exception> _onBug;
     private readonly Arrivals _arrivals = new();
     private readonly KestrelServer _kestrel;
     private int _connectionCount;
 
-    private HttpServer(Func<string, IHttpSite> siteOf, Action<Exception> onBug)
+    private HttpServer(Func<string, IHttpSite> siteOf, HttpLimits limits, Action<Exception> onBug)
     {
-        (_siteOf, _onBug) = (siteOf, onBug);
+        (_siteOf, _limits, _onBug) = (siteOf, limits, onBug);
         var options = new KestrelServerOptions
         {
             AddServerHeader = false,
             RequestHeaderEncodingSelector = static _ => Encoding.Latin1,
             Limits =
             {
-                MaxRequestLineSize = MaxLineBytes,
-                MaxRequestHeadersTotalSize = MaxHeaderBytes,
+                MaxRequestLineSize = limits.MaxLineBytes,
+                MaxRequestHeadersTotalSize = limits.MaxHeaderBytes,
                 RequestHeadersTimeout = HttpConnection.Patience,
             },
         };
@@ -62,10 +63,12 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
 
     /// <summary>Starts Kestrel.</summary>
     /// <param name="siteOf">Finds the site that answers a path.</param>
+    /// <param name="limits">The port's limits.</param>
     /// <param name="onBug">Gets the errors of sites.</param>
-    public static async Task<HttpServer> StartAsync(Func<string, IHttpSite> siteOf, Action<Exception> onBug)
+    public static async Task<HttpServer> StartAsync(
+        Func<string, IHttpSite> siteOf, HttpLimits limits, Action<Exception> onBug)
     {
-        var server = new HttpServer(siteOf, onBug);
+        var server = new HttpServer(siteOf, limits, onBug);
         await server._kestrel.StartAsync(server, CancellationToken.None);
         return server;
     }
@@ -104,7 +107,7 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
         try
         {
             var site = _siteOf(sent.RawTarget.Split('?', 2)[0]);
-            using var exchange = new HttpExchange(site.Memory, connection);
+            using var exchange = new HttpExchange(site.Memory, connection, _limits.FreeBodyBytes);
             string[] headers = [.. sent.Headers.SelectMany(static header => header.Value.Select(value => $"{header.Key}: {value}"))];
             var length = sent.Headers.ContentLength ?? (sent.Headers.TransferEncoding.Count > 0 ? null : 0);
             request = new HttpRequest(sent.Method, sent.RawTarget, sent.Protocol, headers, connection.Client)
@@ -116,9 +119,10 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
             connection.CloseAfter(site.Timeout + HttpConnection.Patience);
             answer = await AskAsync(exchange, site, request);
 
-            // Idle connections are never evicted, since a client may be about to reuse one. So they must be few.
+            // Idle connections are never evicted, since a client may be about to reuse one. So they are limited.
+            var maxKept = answer.Status[0] == '2' ? _limits.MaxKeptConnections : MaxKeptConnections;
             isKept = connection.Tickets is not { IsStale: true } && !connection.Slot.IsEvicted
-                && Volatile.Read(ref _connectionCount) <= MaxKeptConnections;
+                && Volatile.Read(ref _connectionCount) <= maxKept;
             if (!isKept)
             {
                 context.GetRequiredFeature<IHttpResponseFeature>().Headers.Connection = "close";

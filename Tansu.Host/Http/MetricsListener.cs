@@ -53,7 +53,7 @@ internal sealed class MetricsListener : IHttpSite, IAsyncDisposable
         _port = new HttpPort(address, "--metrics-listener-url", tls, maxPerAddress, log, timeProvider)
         {
             Disruptions = disruptions,
-            MaxConnections = maxConnections,
+            Limits = new(maxConnections),
         };
         _port.Start(path => Array.Find(_sites, site => site.Has(path)) ?? this);
     }

@@ -82,6 +82,21 @@ internal sealed class HttpLogin(MetricsAuth auth, BrokerMetrics metrics)
             : HttpUser.Of(request.CertificatePrincipal);
     }
 
+    /// <summary>
+    /// Finds the sender on a port that lets in no more than the Kafka listeners do. Without SASL there, passwords count
+    /// for nothing here.
+    /// </summary>
+    /// <returns>The user, or null; and whether a client without one must be rejected.</returns>
+    /// <exception cref="CloseConnectionException">Too many passwords wait for their check.</exception>
+    public static async ValueTask<(HttpUser? User, bool MustLogIn)> AsOnKafkaAsync(
+        Authenticator logins, AclSettings acls, BrokerOptions options, HttpRequest request, CancellationToken token)
+    {
+        var user = acls.HasLogin
+            ? await SenderOfAsync(logins, request, token)
+            : HttpUser.Of(request.CertificatePrincipal);
+        return (user, user is null && (acls.HasLogin || options.Tls.ClientAuth == TlsClientAuth.Required));
+    }
+
     /// <summary>Reads the bearer token; null if the request has none.</summary>
     public static string? TokenOf(HttpRequest request) => request.Header("Authorization") is { } header
         && header.StartsWith(TokenScheme, StringComparison.OrdinalIgnoreCase)

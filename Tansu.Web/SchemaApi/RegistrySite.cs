@@ -81,12 +81,9 @@ internal sealed class RegistrySite(Func<RegistryBackend?> backendOf, BrokerOptio
             return Error(403, "Cross-origin requests are not allowed.");
         }
 
-        // The port lets in no more than the Kafka listeners do. Without SASL there, passwords count for nothing here.
-        var acls = backend.Acls;
-        var user = acls.HasLogin
-            ? await HttpLogin.SenderOfAsync(backend.Logins, request, cancellationToken)
-            : HttpUser.Of(request.CertificatePrincipal);
-        if (user is null && (acls.HasLogin || options.Tls.ClientAuth == TlsClientAuth.Required))
+        var (user, mustLogIn) = await HttpLogin.AsOnKafkaAsync(
+            backend.Logins, backend.Acls, options, request, cancellationToken);
+        if (mustLogIn)
         {
             return Error(
                 Unauthorized, "Unauthorized. Authenticate as on the Kafka listener: with a password (HTTP Basic), token or certificate.");

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Buffers.Binary;
 using System.Diagnostics;
 using Tansu.Broker.Access;
@@ -11,6 +10,7 @@ using Tansu.Client.Operations;
 using Tansu.Codec;
 using Tansu.Engine;
 using Tansu.Tool.Connecting;
+using Tansu.Web.Http;
 
 namespace Tansu.Web.WebConsole;
 
@@ -145,14 +145,7 @@ internal sealed class LocalConnection(
     private async Task<ReplyFrame> ExchangeAsync(
         BrokerAddress address, KafkaWriter request, CancellationToken cancellationToken)
     {
-        using var frame = await FrameBuffer.RentAsync(budget, request.Length, cancellationToken);
-        if (frame.Free.Length < request.Length)
-        {
-            await frame.GrowAsync(cancellationToken);
-        }
-
-        request.Payload().CopyTo(frame.Free.Span);
-        frame.Advance(request.Length);
+        using var frame = await LocalFrames.CopyAsync(request, budget, followsProduce: false, cancellationToken);
         var apiKey = BinaryPrimitives.ReadInt16BigEndian(frame.Memory.Span);
         user.ListedNodeId = cluster.NodesBehind(user.Listener).All.FirstOrDefault(node => node.Host == address.Host && node.Port == address.Port)?.Id;
         try
@@ -164,26 +157,11 @@ internal sealed class LocalConnection(
             var hasAssignments =
                 apiKey is ApiKeys.DescribeGroups or ApiKeys.ConsumerGroupDescribe or ApiKeys.ShareGroupDescribe or ApiKeys.StreamsGroupDescribe;
             Count((long)reply.Length * (hasAssignments ? AssignmentWeight : 1));
-            return Copy(reply);
+            return LocalFrames.Copy(reply);
         }
         catch (CloseConnectionException refusal)
         {
             throw new ConsoleException(ConsoleException.Refused, refusal.Message);
         }
-    }
-
-    private static ReplyFrame Copy(Reply reply)
-    {
-        var copy = new ReplyFrame(reply.Length);
-        var free = copy.Bytes;
-        var lengthBytes = sizeof(int);
-        foreach (var piece in reply.Frame)
-        {
-            piece[lengthBytes..].CopyTo(free);
-            free = free[(piece.Length - lengthBytes)..];
-            lengthBytes = 0;
-        }
-
-        return copy;
     }
 }
