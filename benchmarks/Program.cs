@@ -9,6 +9,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["load"] = LoadBenchmark.RunAsync,
     ["disk"] = DiskBenchmark.RunAsync,
     ["fleet"] = FleetBenchmark.RunAsync,
+    ["http"] = HttpBenchmark.RunAsync,
     ["readme"] = ReadmeBenchmark.RunAsync,
     ["slow-links"] = SlowLinksBenchmark.RunAsync,
     ["standby"] = StandbyBenchmark.RunAsync,

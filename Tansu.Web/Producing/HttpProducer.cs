@@ -86,19 +86,21 @@ internal sealed class HttpProducer(
         var error = Admit(sender, name) ?? (topics.Find(name) is null ? await DiscoverAsync(sender, name) : null);
         if (error is not null || topics.Find(name) is not { } topic)
         {
-            return (error ?? new(40401, $"Topic {name} does not exist. Create it: tansu topic create {name}")).ToAnswer();
+            error ??= new(40401, $"Topic {name} does not exist. Create it: tansu topic create {name}");
+            return error.ToAnswer();
         }
 
         var topicBytes = topics.ConfigsOf(topic).MaxMessageBytes;
         if (!await request.TryReadBodyAsync(Math.Min(topicBytes, maxBodyBytes)))
         {
-            return new PostError(413, topicBytes <= maxBodyBytes
+            var message = topicBytes <= maxBodyBytes
                 ? $"The body exceeds {topicBytes} bytes. Send less at a time, or raise the topic's max.message.bytes."
-                : $"The body exceeds {maxBodyBytes} bytes, this broker's limit for HTTP. Send less at a time.").ToAnswer();
+                : $"The body exceeds {maxBodyBytes} bytes, this broker's limit for HTTP. Send less at a time.";
+            return new PostError(413, message).ToAnswer();
         }
 
-        var records = new PostedRecords(
-            topic.PartitionCount, (cluster.StoreClock ?? Clock).GetUtcNow().ToUnixTimeMilliseconds());
+        var now = Clock.GetUtcNow() + (cluster.StoreClock?.WallClockLag ?? TimeSpan.Zero);
+        var records = new PostedRecords(topic.PartitionCount, now.ToUnixTimeMilliseconds());
         if (read(records) is { } invalid)
         {
             return invalid.ToAnswer();

@@ -129,8 +129,9 @@ internal readonly struct RestRecords(Memory<byte> body, bool isBinary, PostedRec
             }
         }
 
-        // The last read throws for any text after the object.
-        return records.Count == 0 || reader.Read() ? PostError.Invalid($"The body has no records. Send {Form}.") : null;
+        // This read throws for any text after the object.
+        reader.Read();
+        return records.Count == 0 ? PostError.Invalid($"The body has no records. Send {Form}.") : null;
     }
 
     /// <returns>The problem; null if the record was added.</returns>

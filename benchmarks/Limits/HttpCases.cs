@@ -18,7 +18,7 @@ internal static class HttpCases
         .Select(static lines => new LimitCase(lines.Key, 3, "clients", run => SendAllAsync(run, lines))
         {
             PrepareAsync = run => PrepareAsync(run, lines.Key),
-            Flags = Flags,
+            Flags = lines.Key is "posts" ? ["--http-listener-url", "tcp://127.0.0.1:0"] : Flags,
         })
         .Append(new("http-stalls", 3, "clients", StallAsync)
         {
@@ -49,6 +49,7 @@ internal static class HttpCases
     {
         using var request = new HttpRequestMessage(new HttpMethod(method), $"http://127.0.0.1:{port}{target}");
         request.Content = body.Length > 0 ? new ByteArrayContent(body) : null;
+        request.Content?.Headers.ContentType = new("application/vnd.kafka.json.v2+json");
         request.Headers.ConnectionClose = true;
         request.Headers.Add("X-Tansu-Token", token);
         try
@@ -69,6 +70,11 @@ internal static class HttpCases
 
     private static async Task PrepareAsync(LimitRun run, string name)
     {
+        if (name is "posts")
+        {
+            return;
+        }
+
         foreach (var subject in name is "registry-bodies" ? [] : (string[])["avro", "json", "protobuf"])
         {
             await RegisterAsync(run, subject, LargeInputs.Body(subject));
@@ -106,7 +112,9 @@ internal static class HttpCases
     private static async Task SendAllAsync(LimitRun run, IGrouping<string, string[]> lines)
     {
         var isRegistry = lines.Key.StartsWith("registry", StringComparison.Ordinal);
-        var port = isRegistry ? run.Broker.RegistryPort : run.Broker.MetricsPort;
+        var port = isRegistry ? run.Broker.RegistryPort
+            : lines.Key is "posts" ? run.Broker.HttpPort
+            : run.Broker.MetricsPort;
         var token = LargeInputs.TextOf(await RequireAsync(run.Broker.MetricsPort, "GET", "/api/session", []), "token");
         var statuses = new SortedDictionary<int, int>();
         foreach (var line in lines)

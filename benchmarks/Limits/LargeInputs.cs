@@ -13,6 +13,8 @@ internal static class LargeInputs
         "zeros" => Bytes($"[{Repeat("0", 1_500_000)}]"),
         "small-zeros" => Bytes($"[{Repeat("0", 32_000)}]"),
         "too-long" => new byte[4 << 20],
+        "megabyte" => new byte[1_000_000],
+        "many-records" => Bytes($"{{'records':[{Repeat("{'value':0}", 10_000)}]}}"),
         "empty-objects" => Bytes($"{{'value':'[{Repeat("{}", 20_000)}]'}}"),
         "long-key" => Bytes($"{{'key':'[{Repeat("{}", 20_000)}]'}}"),
         "metadata-zeros" => Contract($"[{Repeat("0", 1_000_000)}]"),

@@ -37,6 +37,9 @@ internal sealed partial class OtherProcess : IDisposable
     /// <summary>The port of the schema registry; 0 without one.</summary>
     public int RegistryPort { get; private init; }
 
+    /// <summary>The port for producing over HTTP; 0 without one.</summary>
+    public int HttpPort { get; private init; }
+
     /// <summary>The output of a server from <see cref="Begin"/>, once it has ended.</summary>
     public Task<string> Output { get; private init; } = Task.FromResult("");
 
@@ -116,7 +119,7 @@ internal sealed partial class OtherProcess : IDisposable
         var process = Start(
             program,
             ["broker", "--listener-url", "tcp://127.0.0.1:0", "--metrics-listener-url", "tcp://127.0.0.1:0", "--storage-engine", storageEngine, .. flags]);
-        var (metricsPort, registryPort) = (0, 0);
+        var (metricsPort, registryPort, httpPort) = (0, 0, 0);
         using var patience = new CancellationTokenSource(Patience);
         using var killing = patience.Token.Register(process.Kill);
         while (await process.StandardOutput.ReadLineAsync() is { } line)
@@ -129,6 +132,10 @@ internal sealed partial class OtherProcess : IDisposable
             {
                 registryPort = int.Parse(registry.Groups[1].Value, CultureInfo.InvariantCulture);
             }
+            else if (HttpLine().Match(line) is { Success: true } http)
+            {
+                httpPort = int.Parse(http.Groups[1].Value, CultureInfo.InvariantCulture);
+            }
             else if (ListensLine().Match(line) is { Success: true } listens)
             {
                 _ = process.StandardOutput.ReadToEndAsync();
@@ -136,6 +143,7 @@ internal sealed partial class OtherProcess : IDisposable
                     process, int.Parse(listens.Groups[1].Value, CultureInfo.InvariantCulture), metricsPort)
                 {
                     RegistryPort = registryPort,
+                    HttpPort = httpPort,
                 };
             }
         }
@@ -207,6 +215,9 @@ internal sealed partial class OtherProcess : IDisposable
 
     [GeneratedRegex(@"Schema registry on tcp://\S*:(\d+),")]
     private static partial Regex RegistryLine();
+
+    [GeneratedRegex(@"over HTTP on tcp://\S*:(\d+),")]
+    private static partial Regex HttpLine();
 
     [GeneratedRegex(@"listens on tcp://\S*:(\d+),")]
     private static partial Regex ListensLine();

@@ -54,9 +54,10 @@ service:
   # Allows a LoadBalancer or NodePort without tls.existingSecret.
   allowUnencrypted: false
   annotations: {}
-  # The node ports for Kafka clients and the schema registry. Required for NodePort.
+  # The node ports for Kafka clients, the schema registry and the HTTP listener. Required for NodePort.
   nodePort: 0
   registryNodePort: 0
+  httpNodePort: 0
   # The time until a LoadBalancer uses a new pod, up to 540. An upgrade keeps an old pod for at least this long.
   registrationSeconds: 180
   # The CIDR ranges allowed to connect to a LoadBalancer. Defaults to all.
@@ -76,12 +77,16 @@ auth:
   existingSecret: ""
 
 tls:
-  # A Secret with tls.crt and tls.key. Enables TLS for clients, the schema registry, metrics and the console.
+  # A Secret with tls.crt and tls.key. Enables TLS for clients and on all HTTP ports.
   existingSecret: ""
   # The key of the CA's certificate in that Secret. Leave empty for a public CA.
   caKey: ca.crt
 
 schemaRegistry:
+  enabled: false
+
+# Accepts webhooks and other posts on port 8082 of the Service.
+httpListener:
   enabled: false
 
 serviceMonitor:

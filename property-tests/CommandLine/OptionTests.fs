@@ -113,6 +113,11 @@ let private rows = [
         Endpoint = { Host = "::"; Port = 8081 }
         Encrypts = false
     }
+    row "--http-listener-url" BrokerFlags.HttpListenerUrl null "tcp://[::]" {
+        Endpoint = { Host = "::"; Port = 8082 }
+        Encrypts = false
+    }
+    row "--http-allow-anonymous" BrokerFlags.HttpAllowAnonymous false "true" true
     row "--web-console" BrokerFlags.WebConsole true "false" false
     row "--web-console-token" BrokerFlags.WebConsoleToken null "random" "random"
     row "--tls-certificate" BrokerFlags.TlsCertificate null "a.pem,b" "a.pem,b"
@@ -305,6 +310,8 @@ let private badValues = [
     "--metrics-listener-url", "METRICS_LISTENER_URL", [ "9100"; "http://[::]:9100"; "tcp://h:65536" ], "tcp://host:port"
     "--metrics-auth", "METRICS_AUTH", [ "yes"; "basic" ], "none, metrics or all"
     "--schema-registry-listener-url", "SCHEMA_REGISTRY_LISTENER_URL", [ "8081"; "http://h:1" ], "tcp://host:port"
+    "--http-listener-url", "HTTP_LISTENER_URL", [ "8082"; "http://h:1" ], "tcp://host:port"
+    "--http-allow-anonymous", "HTTP_ALLOW_ANONYMOUS", [ "maybe" ], "true or false"
     "--web-console", "WEB_CONSOLE", [ "off" ], "true or false"
     "--tls-client-auth", "TLS_CLIENT_AUTH", [ "yes"; "optional" ], "none, wanted or required"
     "--storage-engine", "STORAGE_ENGINE", [ "file:"; "file://"; "ftp://x"; "bucket/prefix" ], "memory://"

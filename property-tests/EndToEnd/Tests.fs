@@ -92,6 +92,9 @@ let tests =
         UnwellBroker.tests
         Tier.ci ClosedPorts.tests
         FlyLifeCycle.tests
+        Tier.ci Posts.tests
+        JobQueue.heavy PostsOnS3.tests
+        PostsOnFly.tests
         Compacting.tests
         Compacting.highlyCompressed
         JobQueue.heavy Soak.tests

@@ -31,6 +31,7 @@ let tests =
         ChartSums.tests
         MetricsTests.tests
         SharedPorts.tests
+        RemotePosts.tests
         OtherTeams.tests
         MechanismTests.tests
         GuessingTests.tests

@@ -38,6 +38,14 @@
 - name: SCHEMA_REGISTRY_URL
   value: {{ ternary "http://localhost:8081" (include "tansu.registry" .) (empty .Values.tls.existingSecret) | quote }}
 {{- end }}
+{{- if (.Values.httpListener).enabled }}
+- name: HTTP_LISTENER_URL
+  value: "{{ include "tansu.transport" . }}://[::]:8082"
+{{- if not .Values.auth.enabled }}
+- name: HTTP_ALLOW_ANONYMOUS
+  value: "true"
+{{- end }}
+{{- end }}
 {{- /* The variables with these prefixes are for the command line in `kubectl exec`. */}}
 {{- $clients := compact (list "BOOTSTRAP" (ternary "SCHEMA_REGISTRY" "" .Values.schemaRegistry.enabled)) }}
 - name: BOOTSTRAP_SERVER

@@ -44,6 +44,9 @@
   {{- if and .Values.schemaRegistry.enabled (not .Values.service.registryNodePort) -}}
     {{- fail "Set service.registryNodePort, such as 30081." -}}
   {{- end -}}
+  {{- if and (.Values.httpListener).enabled (not .Values.service.httpNodePort) -}}
+    {{- fail "Set service.httpNodePort, such as 30082." -}}
+  {{- end -}}
 {{- end -}}
 {{- if and .Values.serviceMonitor.enabled .Values.auth.enabled (not .Values.serviceMonitor.existingSecret) -}}
   {{- fail "Metrics require authentication. Set serviceMonitor.existingSecret to a Secret with username and password." -}}

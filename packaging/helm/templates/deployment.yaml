@@ -64,6 +64,9 @@ spec:
             {{- if .Values.schemaRegistry.enabled }}
             - { name: registry, containerPort: 8081 }
             {{- end }}
+            {{- if (.Values.httpListener).enabled }}
+            - { name: posts, containerPort: 8082 }
+            {{- end }}
           {{- /* A broker is live while it waits for its store, so it needs no startup probe. */}}
           livenessProbe:
             httpGet: { path: /health/live, port: metrics, scheme: {{ include "tansu.http" . | upper }} }

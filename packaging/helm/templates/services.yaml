@@ -24,6 +24,9 @@ spec:
     {{- if .Values.schemaRegistry.enabled }}
     - { name: registry, port: 8081, targetPort: registry{{ with .Values.service.registryNodePort }}, nodePort: {{ . }}{{ end }} }
     {{- end }}
+    {{- if (.Values.httpListener).enabled }}
+    - { name: posts, port: 8082, targetPort: posts{{ with .Values.service.httpNodePort }}, nodePort: {{ . }}{{ end }} }
+    {{- end }}
 ---
 {{- /* Metrics and the console have a Service of their own, so that a load balancer does not publish them. */}}
 apiVersion: v1

@@ -126,6 +126,16 @@ let rows = [
         use client = new System.Net.Http.HttpClient()
         Expect.equal (client.GetStringAsync($"{url}/subjects").Result) "[]" "the subjects"
 
+    brokerRow "--http-listener-url" "tcp://127.0.0.1:0" [] "is where records are posted"
+    <| fun broker -> Expect.equal (PostRig.post broker.Process "/topics/t/webhook" [] "").status 200 "the post"
+
+    brokerRow "--http-allow-anonymous" "true" [ "HTTP_LISTENER_URL", "tcp://127.0.0.1:0" ] "accepts forwarded posts"
+    <| fun broker ->
+        let posted =
+            PostRig.post broker.Process "/topics/t/webhook" [ "X-Forwarded-For", "192.0.2.1" ] ""
+
+        Expect.equal posted.status 200 posted.text
+
     brokerRow "--metrics-auth" "metrics" [] "asks for a password"
     <| fun broker ->
         Expect.equal (fst (broker.Page "/metrics")) HttpStatusCode.Unauthorized "metrics"

@@ -25,6 +25,8 @@ type FlyMachine(config: FlyConfig, region: string, proxy: string, bucketEndpoint
     let port, metricsPort, linkPort =
         Machine.freePort (), Machine.freePort (), Machine.freePort ()
 
+    let httpPort = Machine.freePort ()
+    let internalPorts = Map [ config.InternalPort, port; 8082, httpPort ]
     let connections = ConcurrentDictionary<TcpClient, unit>()
     let mutable brokers: RealBroker list = []
     let mutable state = Stopped
@@ -34,7 +36,9 @@ type FlyMachine(config: FlyConfig, region: string, proxy: string, bucketEndpoint
             value
                 .Replace($"[::]:{config.InternalPort}", $"127.0.0.1:{port}")
                 .Replace($"[::]:{config.MetricsPort}", $"127.0.0.1:{metricsPort}")
+                .Replace("[::]:8082", $"127.0.0.1:{httpPort}")
                 .Replace("${FLY_APP_NAME}" + $".flycast:{config.Port}", proxy)
+                .Replace("${FLY_APP_NAME}" + $".fly.dev:{config.Port}", proxy)
 
         if Regex.IsMatch(mapped, @"tcp://(?!127\.0\.0\.1:)") then
             failwith $"no service of fly.toml has the address {value}"
@@ -42,7 +46,7 @@ type FlyMachine(config: FlyConfig, region: string, proxy: string, bucketEndpoint
         mapped
 
     let environment = [
-        for name, value in config.Environment -> name, onLoopback value
+        for KeyValue(name, value) in Map config.Environment -> name, onLoopback value
         yield! Map.toList (S3Server.environment bucketEndpoint)
         yield "BUCKET_NAME", "test"
         yield "FLY_APP_NAME", config.App
@@ -51,9 +55,9 @@ type FlyMachine(config: FlyConfig, region: string, proxy: string, bucketEndpoint
         yield "MEMORY_LIMIT", $"{config.MemoryMiB}MiB"
     ]
 
-    let tryConnect () =
+    let tryConnect (internalPort: int) =
         try
-            Some(new TcpClient("127.0.0.1", port, NoDelay = true))
+            Some(new TcpClient("127.0.0.1", internalPorts[internalPort], NoDelay = true))
         with :? SocketException ->
             None
 
@@ -77,7 +81,7 @@ type FlyMachine(config: FlyConfig, region: string, proxy: string, bucketEndpoint
         int ("0" + Regex.Match(metrics, @"\ntansu_link_peers (\d+)").Groups[1].Value)
 
     member this.Check() =
-        let connection = tryConnect ()
+        let connection = tryConnect config.InternalPort
         connection |> Option.iter _.Dispose()
         this.Passes <- connection.IsSome
 
@@ -115,16 +119,20 @@ type FlyMachine(config: FlyConfig, region: string, proxy: string, bucketEndpoint
         brokers |> List.iter _.Kill()
         state <- Stopped
 
-    /// Relays a client's connection until either side closes it.
-    member _.Relay(client: TcpClient) =
+    /// Waits until a further port is open, as the proxy does after it has started a machine.
+    member this.AwaitPort(internalPort: int) =
+        this.Broker.Until("the port is open", fun () -> (tryConnect internalPort |> Option.map _.Dispose()).IsSome)
+
+    /// Relays a client's stream to a port of the machine until either side closes it.
+    member _.Relay(client: TcpClient, near: IO.Stream, internalPort: int) =
         task {
             use client = client
 
-            match tryConnect () with
+            match tryConnect internalPort with
             | None -> ()
             | Some server ->
                 use server = server
-                let near, far = client.GetStream(), server.GetStream()
+                let far = server.GetStream()
                 connections[client] <- ()
                 let! _ = Task.WhenAny(near.CopyToAsync far, far.CopyToAsync near)
                 connections.TryRemove client |> ignore

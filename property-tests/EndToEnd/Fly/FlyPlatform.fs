@@ -5,6 +5,7 @@ module Tansu.PropertyTests.EndToEnd.FlyPlatform
 open System
 open System.Net
 open System.Net.Sockets
+open System.Security.Cryptography.X509Certificates
 open System.Threading
 open Tansu.PropertyTests.EndToEnd.FlyConfig
 open Tansu.PropertyTests.EndToEnd.FlyMachine
@@ -38,7 +39,7 @@ type FlyPlatform(config: FlyConfig, regions: string list, lag: TimeSpan) =
             one.Load >= config.SoftLimit, one.Region <> clientRegion, not one.State.IsRunning, one.Load)
         |> List.tryHead
 
-    let route (client: TcpClient) =
+    let route (relay: FlyMachine -> TcpClient -> unit) (client: TcpClient) =
         match choose () with
         | None -> client.Dispose()
         | Some machine ->
@@ -46,13 +47,20 @@ type FlyPlatform(config: FlyConfig, regions: string list, lag: TimeSpan) =
                 machine.Wake()
 
             client.NoDelay <- true
-            machine.Relay client |> ignore
+            relay machine client
 
-    let routing =
+    let accept (listener: TcpListener) relay =
         Clients.onOwnThread (fun () ->
             while not stop.IsCancellationRequested do
                 if listener.Server.Poll(TimeSpan.FromMilliseconds 100.0, SelectMode.SelectRead) then
-                    lock gate (fun () -> route (listener.AcceptTcpClient())))
+                    lock gate (fun () -> route relay (listener.AcceptTcpClient())))
+
+    let services =
+        ResizeArray [
+            listener,
+            accept listener (fun machine client ->
+                machine.Relay(client, client.GetStream(), config.InternalPort) |> ignore)
+        ]
 
     let checking =
         Clients.onOwnThread (fun () ->
@@ -78,6 +86,19 @@ type FlyPlatform(config: FlyConfig, regions: string list, lag: TimeSpan) =
 
     member _.Log =
         String.Join("\n", [ for one in machines -> $"--- {one.Region}\n{one.Log}" ])
+
+    /// Adds a service whose TLS ends at the proxy. Returns its host and port.
+    member _.ServeHttps(certificate: X509Certificate2, internalPort: int) =
+        let relay (machine: FlyMachine) (client: TcpClient) =
+            let near = new Net.Security.SslStream(client.GetStream())
+            near.AuthenticateAsServer certificate
+            machine.AwaitPort internalPort
+            machine.Relay(client, near, internalPort) |> ignore
+
+        let https = new TcpListener(IPAddress.Loopback, 0)
+        https.Start()
+        services.Add((https, accept https relay))
+        $"localhost:{(https.LocalEndpoint :?> IPEndPoint).Port}"
 
     /// The region from which new connections come.
     member _.ClientRegion
@@ -123,8 +144,9 @@ type FlyPlatform(config: FlyConfig, regions: string list, lag: TimeSpan) =
             stop.Cancel()
 
             try
-                Tasks.Task.WaitAll(routing, checking)
+                checking.Wait()
+                services.ForEach(fun (_, routing) -> routing.Wait())
             finally
-                listener.Dispose()
+                services.ForEach(fun (listener, _) -> listener.Dispose())
                 machines |> List.iter (fun machine -> (machine :> IDisposable).Dispose())
                 (bucket :> IDisposable).Dispose()

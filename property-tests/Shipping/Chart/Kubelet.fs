@@ -163,8 +163,12 @@ type Pod(cluster: Cluster, node: string, host: string, servicePort: int, isBehin
 
     /// Sends a GET request to a port by its name. Returns the status and the body.
     member this.Get(scheme: string, port: string, path: string, ?login: string) : int * string =
+        this.Send(HttpMethod.Get, scheme, port, path, ?login = login)
+
+    /// Sends a request without a body.
+    member this.Send(method: HttpMethod, scheme: string, port: string, path: string, ?login: string) : int * string =
         use request =
-            new HttpRequestMessage(HttpMethod.Get, $"{scheme}://127.0.0.1:{this.Port port}{path}")
+            new HttpRequestMessage(method, $"{scheme}://127.0.0.1:{this.Port port}{path}")
 
         for login in Option.toList login do
             request.Headers.Authorization <-

@@ -190,6 +190,11 @@ let private lifeOfARelease () =
         Expect.equal (pod.Get("https", "registry", "/subjects", login)) (200, "[]") "the registry"
         Expect.equal (fst (pod.Get("https", "registry", "/subjects"))) 401 "the registry for a stranger"
         Expect.stringContains (pod.Exec "tansu schema list --json") "subjects" "the registry for the command line"
+
+        let post login =
+            fst (pod.Send(Net.Http.HttpMethod.Post, "https", "posts", "/topics/hooks/webhook", ?login = login))
+
+        Expect.equal (post (Some login), post None) (200, 401) "a webhook with and without a login"
         Expect.stringContains (pod.Exec "tansu export -t declared") "2592000000" "the topic from the values"
         selectorsMatch cluster pod)
 

@@ -13,6 +13,7 @@ service:
   trafficDistribution: PreferClose
 tls: { existingSecret: certificate }
 schemaRegistry: { enabled: true }
+httpListener: { enabled: true }
 serviceMonitor: { enabled: true, existingSecret: prometheus, labels: { release: prometheus } }
 serviceAccount: { annotations: { eks.amazonaws.com/role-arn: "arn:aws:iam::1:role/tansu" } }
 env: { DEFAULT_PARTITIONS: 3, GC_GRACE: 7200000, AUTO_CREATE_TOPICS: true, SSL_CERT_FILE: /trusted/ca.crt }
