@@ -111,7 +111,8 @@ let private render (request: HttpRequest) status headers (body: byte array) =
     for name, value in headers do
         head.Append($"{name}: {value}\r\n") |> ignore
 
-    head.Append($"Date: {DateTime.UtcNow:R}\r\n") |> ignore
+    if not (List.exists (fst >> (=) "Date") headers) then
+        head.Append($"Date: {DateTime.UtcNow:R}\r\n") |> ignore
 
     // Responses 204 and 304 must not have a Content-Length.
     if status <> 204 && status <> 304 then
