@@ -181,7 +181,10 @@ internal sealed class HttpProducer(
     {
         Workspace.BeginChange();
         using var frame = await CopyAsync(request, sender.Stopping);
-        using var reply = await dispatcher.ProcessAsync(sender, frame, sender.Stopping)
+
+        // Leave the thread that has committed, since the next commit waits for it.
+        var replying = dispatcher.ProcessAsync(sender, frame, sender.Stopping).AsTask();
+        using var reply = await replying.ConfigureAwait(ConfigureAwaitOptions.ForceYielding)
             ?? throw new InvalidOperationException("A post sends only requests that get a reply.");
         var now = Clock.GetTimestamp();
         reply.Observer?.OnSent(now, now);

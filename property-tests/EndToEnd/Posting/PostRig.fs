@@ -81,10 +81,9 @@ let expectError (status: int, code: int, reason: string) (posted: Posted) =
     Expect.stringContains (string posted.Json["message"]) reason "the message"
 
 /// Reads all records of a topic, by their partition and offset.
-let recordsWith (settings: (string * string) list) (broker: RealBroker) (topic: string) =
+let recordsOf (broker: RealBroker) (topic: string) =
     let config =
         ConsumerConfig(
-            Collections.Generic.Dictionary(dict settings),
             BootstrapServers = broker.Bootstrap,
             GroupId = "reader",
             EnableAutoCommit = false,
@@ -108,8 +107,6 @@ let recordsWith (settings: (string * string) list) (broker: RealBroker) (topic: 
             | record when record.IsPartitionEOF -> ended.Add record.Partition.Value |> ignore
             | record -> (record.Partition.Value, record.Offset.Value), record.Message
     ]
-
-let recordsOf = recordsWith []
 
 /// The text of a key or value; None for null.
 let textOf (bytes: byte array) =

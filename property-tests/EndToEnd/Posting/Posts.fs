@@ -22,7 +22,10 @@ let private tool (broker: RealBroker) =
 let private keysAndValues broker topic (places: (int * int64) list) =
     let records = recordsOf broker topic
     Expect.equal records.Count places.Length "the number of records"
-    [ for place in places -> textOf records[place].Key, textOf records[place].Value ]
+
+    [
+        for place in places -> textOf records[place].Key, textOf records[place].Value
+    ]
 
 let private webhooks =
     onBroker "a webhook's body is the value, and its headers without credentials are the record's"
@@ -43,7 +46,7 @@ let private webhooks =
 
         let path = "/topics/hooks/webhook"
         let first = stored (postBytes broker $"{path}?key-header=x-DELIVERY" headers body)
-        let second = stored (post broker $"{path}?sender=1&key=a%2Fb" [] "")
+        let second = stored (post broker (path + "?sender=1&key=a%2Fb") [] "")
         let records = recordsOf broker "hooks"
         let record = records[first.Head]
         Expect.isTrue (record.Value = body) "the value"
@@ -51,7 +54,9 @@ let private webhooks =
         Expect.isLessThan (DateTime.UtcNow - record.Timestamp.UtcDateTime).TotalMinutes 5.0 "the timestamp"
 
         Expect.equal
-            (set [ for header in record.Headers -> header.Key, Encoding.UTF8.GetString(header.GetValueBytes()) ])
+            (set [
+                for header in record.Headers -> header.Key, Encoding.UTF8.GetString(header.GetValueBytes())
+            ])
             (set [ for name, value in headers[..3] -> name.ToLowerInvariant(), value ])
             "the headers"
 
@@ -87,7 +92,10 @@ let private formats =
         let places = stored (post broker "/topics/binary/partitions/5" [ asBinary ] binary)
         Expect.equal places [ 5, 0L; 5, 1L; 5, 2L ] "the places"
 
-        Expect.equal (keysAndValues broker "binary" places) [ Some "a", Some "???"; None, Some ""; Some "", None ] "binary"
+        Expect.equal
+            (keysAndValues broker "binary" places)
+            [ Some "a", Some "???"; None, Some ""; Some "", None ]
+            "binary"
 
 let private partitions =
     onBroker "a key gets the partition that librdkafka's murmur2 gives it"
@@ -138,7 +146,10 @@ let private rejections =
             "/topics/t/partitions/0", [ asJson ], records """{"value":1,"partition":1}""", (422, 42206, "the URL")
             "/topics/t", [ asBinary ], one, (422, 42206, "Base64")
             "/topics/t", [ asBinary ], records """{"value":"hello!"}""", (422, 42206, "Base64")
-            "/topics/t", [ asJson ], records (String.Join(',', Seq.replicate 10_001 """{"value":1}""")), (413, 413, "10000")
+            "/topics/t",
+            [ asJson ],
+            records (String.Join(',', Seq.replicate 10_001 """{"value":1}""")),
+            (413, 413, "10000")
         ]
 
         for path, headers, body, expected in cases do

@@ -38,8 +38,11 @@ let private wakes (autoStop: string) () =
     use fly =
         new FlyPlatform({ config with Environment = environment; AutoStop = autoStop }, [ "lhr" ], TimeSpan.Zero)
 
-    let internalPort = int (Regex.Match(service, @"internal_port = (\d+)").Groups[1].Value)
-    let host = fly.ServeHttps((issue root "CN=fly" [ "localhost" ] valid).Leaf, internalPort)
+    let internalPort =
+        int (Regex.Match(service, @"internal_port = (\d+)").Groups[1].Value)
+
+    let host =
+        fly.ServeHttps((issue root "CN=fly" [ "localhost" ] valid).Leaf, internalPort)
 
     let variables = [
         "BOOTSTRAP_SERVER", $"sasl+tcp://{fly.Bootstrap}"

@@ -32,7 +32,9 @@ let tests =
         deskTest "without logins, another machine may post only if the operator allows it" (fun desk ->
             task {
                 for isAllowed, expected in [ false, "403"; true, "200" ] do
-                    let site = siteWith (BrokerOptions.Defaults.With(BrokerFlags.HttpAllowAnonymous, isAllowed))
+                    let site =
+                        siteWith (BrokerOptions.Defaults.With(BrokerFlags.HttpAllowAnonymous, isAllowed))
+
                     serve site desk
                     let! remote = statusFrom "192.0.2.1" site
                     let! local = statusFrom "::1" site
