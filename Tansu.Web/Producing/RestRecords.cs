@@ -27,6 +27,9 @@ internal readonly struct RestRecords(Memory<byte> body, bool isBinary, PostedRec
     {
         "application/vnd.kafka.json.v2+json" or "application/vnd.kafka.json.v1+json" => false,
         "application/vnd.kafka.binary.v2+json" or "application/vnd.kafka.binary.v1+json" => true,
+
+        // The specification makes binary the default, and Confluent's own client relies on that.
+        "application/vnd.kafka.v2+json" or "application/vnd.kafka.v1+json" => true,
         _ => null,
     };
 
