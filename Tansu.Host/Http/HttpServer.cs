@@ -11,6 +11,7 @@ using Microsoft.Extensions.Options;
 using Tansu.Broker.Http;
 using Tansu.Web.Http;
 using BadHttpRequestException = Microsoft.AspNetCore.Http.BadHttpRequestException;
+using IHeaderDictionary = Microsoft.AspNetCore.Http.IHeaderDictionary;
 
 namespace Tansu.Host.Http;
 
@@ -108,7 +109,7 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
         {
             var site = _siteOf(sent.RawTarget.Split('?', 2)[0]);
             using var exchange = new HttpExchange(site.Memory, connection, _limits.FreeBodyBytes);
-            string[] headers = [.. sent.Headers.SelectMany(static header => header.Value.Select(value => $"{header.Key}: {value}"))];
+            var headers = LinesOf(sent.Headers);
             var length = sent.Headers.ContentLength ?? (sent.Headers.TransferEncoding.Count > 0 ? null : 0);
             request = new HttpRequest(sent.Method, sent.RawTarget, sent.Protocol, headers, connection.Client)
             {
@@ -144,6 +145,20 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
             connection.Slot.Begin(isKept ? HttpWait.None : HttpWait.Client);
             request?.OnEnd?.Invoke(answer);
         }
+    }
+
+    private static string[] LinesOf(IHeaderDictionary headers)
+    {
+        var lines = new List<string>(headers.Count);
+        foreach (var (name, values) in headers)
+        {
+            foreach (var value in values)
+            {
+                lines.Add(name + ": " + value);
+            }
+        }
+
+        return [.. lines];
     }
 
     private async Task<HttpAnswer> AskAsync(HttpExchange exchange, IHttpSite site, HttpRequest request)

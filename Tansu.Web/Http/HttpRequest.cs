@@ -106,10 +106,11 @@ internal sealed class HttpRequest
     public void DropBody() => Body = [];
 
     /// <summary>Finds the value of a header; null if the request has none.</summary>
-    public string? Header(string name) => After(Headers, name + ":")?.Trim();
+    public string? Header(string name) => After(Headers, name, ':')?.Trim();
 
     /// <summary>Finds a parameter of the query; null if it is missing.</summary>
-    public string? Parameter(string name) => After(_parameters, name + "=") is { } value ? Uri.UnescapeDataString(value.Replace('+', ' ')) : null;
+    public string? Parameter(string name) =>
+        After(_parameters, name, '=') is { } value ? Uri.UnescapeDataString(value.Replace('+', ' ')) : null;
 
     /// <summary>Finds a parameter that must be there.</summary>
     /// <exception cref="FormatException">The parameter is missing.</exception>
@@ -131,6 +132,17 @@ internal sealed class HttpRequest
 
     private static string WithoutPort(string host) => host.LastIndexOf(':') is var colon && colon > host.LastIndexOf(']') ? host[..colon] : host;
 
-    private static string? After(string[] items, string prefix) =>
-        Array.Find(items, item => item.StartsWith(prefix, StringComparison.OrdinalIgnoreCase))?[prefix.Length..];
+    private static string? After(string[] items, string name, char separator)
+    {
+        foreach (var item in items)
+        {
+            if (item.Length > name.Length && item[name.Length] == separator
+                && item.StartsWith(name, StringComparison.OrdinalIgnoreCase))
+            {
+                return item[(name.Length + 1)..];
+            }
+        }
+
+        return null;
+    }
 }

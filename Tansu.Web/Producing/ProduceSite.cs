@@ -111,7 +111,7 @@ internal sealed class ProduceSite(BrokerOptions options, HttpMemory memory, Time
 
     private static PostError? Check(HttpRequest request, string[] path)
     {
-        if (!Routes.Has("POST", path))
+        if (path is not (["topics", _] or ["topics", _, "partitions", _] or ["topics", _, "webhook"]))
         {
             return path is ["consumers", ..] ? NoConsumers : NotFound;
         }
