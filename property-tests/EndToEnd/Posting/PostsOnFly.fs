@@ -63,6 +63,9 @@ let private wakes (autoStop: string) () =
     let webhook, setup =
         (block heading "sh").Split('\n') |> Array.partition _.StartsWith("curl")
 
+    // A first deployment leaves its machine running.
+    fly.Start fly.Machines.Head
+    fly.Machines.Head.Broker.Started.WaitAsync(patience).Wait()
     bash (String.concat "\n" setup) |> ignore
 
     untilWithin patience "the app scales to zero" (fun () ->
