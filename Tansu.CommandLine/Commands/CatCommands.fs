@@ -240,12 +240,14 @@ let private consume =
         and! from =
             defaulted "--from" position "beginning"
             <| "Where to start: beginning, end, an offset, -N for the last N of each partition, a time such as \
-                2026-01-31T12:00:00Z, -1h for an hour ago, or @seconds or @milliseconds since 1970. With --group, \
-                committed offsets take precedence. Alias: -o."
+                2026-01-31T12:00:00Z, -1h for an hour ago, or @seconds or @milliseconds since 1970. A time also \
+                skips later records with older timestamps. With --group, committed offsets take precedence, and \
+                nothing is skipped. Alias: -o."
         and! until =
             typed "--until" position
-            <| "Stop before this position, which has the same format as --from. Reading never continues past the end \
-                offsets from when the command started. [default: end]"
+            <| "Stop before this position, which has the same format as --from. Without --group, a time selects all \
+                records with older timestamps. Reading never continues past the end offsets from when the command \
+                started. [default: end]"
         and! follow = switch "--follow" "Do not stop at the end, but wait for new records."
         and! partitions, select = selection "Stop after this many records. Alias: -n."
         and! group = flag "--group" "name" "Consume as a member of this consumer group, and commit offsets. Alias: -g."

@@ -13,6 +13,9 @@ namespace Tansu.Tool.Records;
 internal sealed class ConsumeCommand(
     KafkaClient client, ConsumeTask task, RecordDecoder? decoder, Stream output, TextWriter errors)
 {
+    /// <summary>The number of records past the time of `--until` after which a note explains the wait.</summary>
+    private const long ManyNewer = 1_000_000;
+
     private static readonly TimeSpan CommitInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan HeldBackInterval = TimeSpan.FromSeconds(10);
 
@@ -23,6 +26,8 @@ internal sealed class ConsumeCommand(
     private readonly Dictionary<TopicPartition, long> _passed = [];
     private readonly RecordFilter _filter = new(task, decoder);
     private readonly StartNotes? _startNotes = task.From is StartPosition.FromOffset at ? new(at.offset, errors) : null;
+    private readonly TimeRange _times = new(task, client.Options.TimeProvider);
+    private long _newerCount;
     private bool _hasNotedSchema;
     private Dictionary<TopicPartition, long>? _ends;
     private RecordPrinter? _printer;
@@ -79,7 +84,7 @@ internal sealed class ConsumeCommand(
             else
             {
                 var added = partitions.FindAll(one => !_passed.ContainsKey(one));
-                var starts = await StartPositions.FindAsync(client, added, task.From, cancellationToken);
+                var starts = await StartPositions.FindAsync(client, added, _times.From, cancellationToken);
                 foreach (var (one, start) in starts)
                 {
                     _passed[one] = start;
@@ -265,7 +270,7 @@ internal sealed class ConsumeCommand(
         }
 
         TopicPartition[] partitions = [.. from.Keys];
-        var heldBack = task.IsReadCommitted ? new HeldBackRecords(client, partitions, task.Until) : null;
+        var heldBack = task.IsReadCommitted ? new HeldBackRecords(client, partitions, _times.Until) : null;
         var notes = heldBack is null ? [] : await heldBack.NotesAsync(cancellationToken);
         var lookedAt = Stopwatch.GetTimestamp();
 
@@ -273,7 +278,8 @@ internal sealed class ConsumeCommand(
         var isInOrder = partitions.Length > 1 && task is { Count: >= 0, Follows: false, Group: null, OnlyKey: null };
         _ends = task.Until.IsFromEnd && !isInOrder
             ? null
-            : await StartPositions.FindEndsAsync(client, partitions, task, cancellationToken);
+            : await StartPositions.FindEndsAsync(
+                client, partitions, _times.Until, task.IsReadCommitted, cancellationToken);
         var options = new FetcherOptions
         {
             Until = _ends,
@@ -369,7 +375,7 @@ internal sealed class ConsumeCommand(
                 HasRead = true;
                 _startNotes?.Read(batch.Partition, record.Offset);
                 NoteUndecoded(record);
-                if (!_filter.Accepts(batch.Partition, record))
+                if (!IsInTime(record.TimestampMs) || !_filter.Accepts(batch.Partition, record))
                 {
                     next = record.Offset + 1;
                     continue;
@@ -409,6 +415,16 @@ internal sealed class ConsumeCommand(
                 _toCommit[batch.Partition] = _passed[batch.Partition] = next;
             }
         }
+    }
+
+    private bool IsInTime(long timestampMs)
+    {
+        if (_times.IsTooNew(timestampMs) && ++_newerCount == ManyNewer)
+        {
+            Note("reading to the end, because later offsets can have older timestamps; --until OFFSET stops sooner");
+        }
+
+        return _times.Contains(timestampMs);
     }
 
     private void NoteUndecoded(in Record record)

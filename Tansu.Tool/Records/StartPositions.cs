@@ -56,11 +56,15 @@ internal static class StartPositions
     /// <summary>Finds the offset of each partition before which a consumer stops.</summary>
     /// <exception cref="KafkaClientException">A broker does not answer the look-up.</exception>
     public static async Task<Dictionary<TopicPartition, long>> FindEndsAsync(
-        KafkaClient client, IReadOnlyList<TopicPartition> partitions, ConsumeTask task, CancellationToken cancellationToken)
+        KafkaClient client,
+        IReadOnlyList<TopicPartition> partitions,
+        StartPosition until,
+        bool isReadCommitted,
+        CancellationToken cancellationToken)
     {
         // An end behind an open transaction would make the consumer wait for it.
-        var ends = await FindAsync(client, partitions, task.Until, cancellationToken);
-        var admin = new KafkaAdmin(client) { IsReadCommitted = task.IsReadCommitted };
+        var ends = await FindAsync(client, partitions, until, cancellationToken);
+        var admin = new KafkaAdmin(client) { IsReadCommitted = isReadCommitted };
         foreach (var (partition, latest) in await LookUpAsync(admin, partitions, KafkaAdmin.Latest, cancellationToken))
         {
             ends[partition] = Math.Min(ends[partition], latest);

@@ -252,7 +252,7 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
 
     // A time such as -10m would select other records in a later run.
     private IEnumerable<string> FixedTimes() =>
-        source.FixedTimes.Select(static one => $"with --resume, replace the relative time by --where '{one}'");
+        source.FixedTimes.Select(static one => $"with --resume, replace the relative time by {one}");
 
     private void ReportSkipped()
     {

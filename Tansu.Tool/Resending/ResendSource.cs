@@ -14,9 +14,11 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
     private const int PieceBytes = 1024 * 1024;
 
     private readonly RecordFilter _filter = new(task.Selection, decoder);
+    private readonly TimeRange _times = new(task.Selection, client.Options.TimeProvider);
 
-    /// <inheritdoc cref="FieldQuery.FixedTimes"/>
-    public IEnumerable<string> FixedTimes => _filter.Fields.FixedTimes;
+    /// <summary>The flags that have a time before now, written with the time that it stands for.</summary>
+    public IEnumerable<string> FixedTimes =>
+        _times.FixedFlags.Concat(_filter.Fields.FixedTimes.Select(static condition => $"--where '{condition}'"));
 
     /// <inheritdoc cref="RecordFilter.ReportFields"/>
     public void ReportFields() => _filter.ReportFields(output.Notice);
@@ -24,13 +26,22 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
     /// <summary>Finds the offsets to read, in order. Records that arrive later lie outside them.</summary>
     public async Task<ResendRange[]> FindRangesAsync(CancellationToken token)
     {
+        if (task.Remaining.Length > 0 && _times.FixedFlags.Length > 0)
+        {
+            throw new KafkaClientException(
+                "a relative time in --from or --until now selects other records than before: with --resume, give the "
+                + "time that the interrupted run printed",
+                isRetriable: false);
+        }
+
         var selection = task.Selection;
         var remaining = task.Remaining.ToLookup(static range => range.SourcePartition);
         var wanted = remaining.Count > 0 ? [.. remaining.Select(static one => one.Key)] : selection.Partitions;
         var partitions = await new TypedNames(client, TextWriter.Null).PartitionsAsync(selection.Topics, wanted, token);
-        var starts = await StartPositions.FindAsync(client, partitions, selection.From, token);
-        var ends = await StartPositions.FindEndsAsync(client, partitions, selection, token);
-        (await new HeldBackRecords(client, [.. partitions], selection.Until).NotesAsync(token)).ForEach(output.Notice);
+        var starts = await StartPositions.FindAsync(client, partitions, _times.From, token);
+        var ends = await StartPositions.FindEndsAsync(
+            client, partitions, _times.Until, selection.IsReadCommitted, token);
+        (await new HeldBackRecords(client, [.. partitions], _times.Until).NotesAsync(token)).ForEach(output.Notice);
         return
         [
             .. from one in partitions.Order(TopicPartition.InOrder)
@@ -92,7 +103,7 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
                 using var reader = new RecordReader(batch.Bytes);
                 foreach (var record in Within(reader, batch.FromOffset, span.EndOffset))
                 {
-                    if (count > 0 && Covers(unread, record.Offset)
+                    if (count > 0 && Covers(unread, record.Offset) && _times.Contains(record.TimestampMs)
                         && await AcceptsAsync(batch.Partition, record, token))
                     {
                         piece.Add(new(batch.Partition, record, batch.Header.Codec, task.TargetTopic));

@@ -228,6 +228,29 @@ let private counts (user: User, _) =
     for flags in "target" :: List.replicate 3 "source -n 3" do
         Expect.equal (values user flags) [ "0"; "1"; "2" ] flags
 
+let private times (user: User, _) =
+    user.Run "topic create source recent"
+    let nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()
+
+    let aged (minutes: int) =
+        $"{{'value':'{minutes}','timestamp':{nowMs - int64 minutes * 60_000L}}}"
+
+    user.Write("source -p 0", List.map aged [ 120; 30; 180; 20; 170; 10; 100; 5 ])
+    resend user "source --from -1h --to recent" |> ignore
+
+    for flags, expected in
+        [
+            "recent", "30 20 10 5"
+            "source --from -1h", "30 20 10 5"
+            "source --until -1h", "120 180 170 100"
+            $"source --from @{nowMs - 1_800_000L} --until @{nowMs - 600_000L}", "30 20"
+            "source --from -1h --until -15m --group g", "30 180 20 170"
+            "source --group g", "10 100 5"
+        ] do
+        Expect.equal (String.concat " " (values user flags)) expected flags
+
+    expectFailure "a relative time" (resend user "source --from -1h --to recent --resume 0:3-7")
+
 let private search (user: User, _) =
     user.Run "topic create source -p 3"
     let filler = List.replicate 3000 (String('x', 10_000))
@@ -289,6 +312,7 @@ let tests =
                 "a search with a count gives up the order of partitions only after a long read", search
                 "letters that have only headers are not sent, and Spring's attempts are dropped", onlyHeaders
                 "a count picks the same records as in cat consume", counts
+                "times select by timestamp, except in a group", times
                 "SIGHUP leaves the resume point in a file", hangUp
             ] do
             Tier.all (
