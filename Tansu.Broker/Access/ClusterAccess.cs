@@ -47,6 +47,17 @@ internal sealed class ClusterAccess(
         return Authorizer.WouldLockOut(context, changes);
     }
 
+    /// <summary>Whether a user other than these may alter the cluster, from the address of a request.</summary>
+    public async Task<bool> HasAdministratorBesideAsync(RequestContext context, IEnumerable<string> users)
+    {
+        await CatchUpCatalogAsync();
+        return logins.Users.All.Select(static user => user.Name).Except(users).Any(name => Authorizer.Allows(
+            RequestContext.OfHttp($"User:{name}", context.Connection.Address, UserGroups.None, TimeProvider),
+            Operation.Alter,
+            ResourceType.Cluster,
+            name: null));
+    }
+
     /// <inheritdoc cref="Cluster.ClusterId"/>
     public string ClusterId => Cluster.ClusterId;
 

@@ -23,6 +23,11 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
 
     private static readonly AlteredResult Repeated = new(ErrorCode.DuplicateResource, "A user credential cannot be altered twice in the same request");
 
+    private static readonly AlteredResult OnlyAdministrator = new(
+        ErrorCode.PolicyViolation,
+        "You are the only administrator, so nobody could manage users afterwards. First allow another user to "
+        + "Alter the cluster, or delete this user as another administrator.");
+
     public override async ValueTask<AlterUserScramCredentialsResponse?> HandleAsync(
         RequestContext context,
         AlterUserScramCredentialsRequest request)
@@ -37,11 +42,14 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
             _deletedLeftovers.Clear();
         }
 
+        var onlyAdministrator = denied == ErrorCode.None ? await FindOnlyAdministratorAsync(context, request) : null;
+
         // Submit the changes of all users at once, so that they share a commit.
         var results = await SideBySide.RunAsync(deletions.Concat(upsertions).GroupBy(static change => change.User, StringComparer.Ordinal), async user =>
         {
             var result = denied != ErrorCode.None
                 ? new AlteredResult(denied, "Cluster authorization failed.")
+                : user.Key == onlyAdministrator ? OnlyAdministrator
                 : await AlterAsync(context, user.First(), isRepeated: user.Count() > 1);
             return new AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult
             {
@@ -51,6 +59,35 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
             };
         });
         return new AlterUserScramCredentialsResponse { Results = results };
+    }
+
+    private static bool IsOwnClient(RequestContext context) => context.ClientId is "tansu" or "tansu-console";
+
+    /// <summary>Finds the sender, if the request deletes that user and leaves no other administrator.</summary>
+    private async Task<string?> FindOnlyAdministratorAsync(
+        RequestContext context, AlterUserScramCredentialsRequest request)
+    {
+        // A sender with a certificate or a token remains an administrator.
+        if (context is { ClientId: not "tansu-console", Connection.Login: null or { Mechanism: BearerExchange.Name } })
+        {
+            return null;
+        }
+
+        var deleted = request.Deletions.Where(EndsUser).Select(static deletion => deletion.Name).ToList();
+        return deleted.Find(name => context.Connection.Principal == $"User:{name}") is { } sender
+            && !await broker.HasAdministratorBesideAsync(context, deleted)
+                ? sender
+                : null;
+
+        // Tansu's own clients delete both mechanisms in turn, and must not stop halfway.
+        bool EndsUser(AlterUserScramCredentialsRequest.ScramCredentialDeletion deletion)
+        {
+            var user = broker.Logins.Users.StoredUser(deletion.Name);
+            var variant = (ScramVariant)deletion.Mechanism;
+            return user.Credentials.ContainsKey(variant)
+                && (user.Credentials.Count == 1 || IsOwnClient(context)
+                    || ScramUserModule.leftover(variant, default, user).IsSome);
+        }
     }
 
     /// <summary>Makes a change. A repeated one is only judged, since Kafka names its other faults first.</summary>
@@ -70,7 +107,7 @@ internal sealed class AlterUserScramCredentialsHandler(ClusterAccess broker)
         }
 
         // Tansu's own clients change both mechanisms, one after the other.
-        var leftover = context.ClientId is "tansu" or "tansu-console"
+        var leftover = IsOwnClient(context)
             ? default
             : ScramUserModule.leftover(variant, credential, broker.Logins.Users.StoredUser(change.User));
 
