@@ -60,8 +60,10 @@ internal static class WebWiring
     {
         var (cluster, settings, clock) = (broker.Cluster, broker.Settings, broker.TimeProvider);
         var token = ConsoleToken.Of(settings.Options, broker.Log, clock);
+        var logouts = new ConsoleLogouts(cluster.LogStoreBlobs, cluster.Peers, cluster.IsReadOnly, broker.ExpiryClock);
+        logouts.Start();
         var access = new ConsoleAccess(
-            cluster, settings, broker.Authorizer, broker.Logins, token, broker.Log, broker.ExpiryClock);
+            cluster, settings, broker.Authorizer, broker.Logins, token, logouts, broker.Log, broker.ExpiryClock);
         access.WarnIfTokenIsUseless();
 
         var maxBytes = (int)Math.Clamp(heapBytes / 128, MiB, 16 * MiB);

@@ -138,6 +138,7 @@ public sealed class Cluster : IAsyncDisposable
             OnResumed = Transactions.CountSuspension,
         };
         DatabaseStandbys = store.Standbys;
+        LogStoreBlobs = store.FirstBlobs;
         _buckets = () => store.Buckets.Concat(Standby?.Store?.Buckets ?? []);
         RecordedStandby = new(store, _runner, mayNeglect: options is { Stores: null, IsReadOnly: false }, options);
         Task<IEnumerable<Remain>> FindStandbysAsync() => RecordedStandby.FindRemainsAsync(options.Stores?.Other);
@@ -264,6 +265,9 @@ public sealed class Cluster : IAsyncDisposable
 
     /// <inheritdoc cref="IStore.Standbys"/>
     public PostgresStandbys? DatabaseStandbys { get; }
+
+    /// <summary>The objects of the log store, for facts that no log, backup or standby needs.</summary>
+    public IBlobStore LogStoreBlobs { get; }
 
     /// <summary>The id of the store; zero unless it was created as a standby.</summary>
     public Guid StoreId { get; }

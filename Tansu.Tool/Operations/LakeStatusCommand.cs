@@ -68,7 +68,8 @@ internal sealed class LakeStatusCommand(OperationClient operations, CommandOutpu
 
         if (all.Length + topics.Length == 0)
         {
-            output.Line("No topic has a table. `tansu config set --topic NAME tansu.lake=iceberg` creates one.");
+            output.Line("No topic has a table that you are authorized to see. "
+                + "`tansu config set --topic NAME tansu.lake=iceberg` creates one.");
         }
     }
 

@@ -92,6 +92,10 @@ internal static class SurveySums
     private static double RateOf(UsageReport row, string order) => order switch
     {
         "requests" => row.Requests,
+        "bytes-in" => row.BytesIn,
+        "bytes-out" => row.BytesOut,
+        "records-in" => row.RecordsIn,
+        "records-out" => row.RecordsOut,
         "errors" => row.Errors,
         "throttled" => row.ThrottleMs,
         _ => row.BytesIn + row.BytesOut,

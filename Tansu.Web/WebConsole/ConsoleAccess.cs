@@ -36,6 +36,7 @@ internal sealed class ConsoleAccess(
     IAuthorizer authorizer,
     Authenticator logins,
     ConsoleToken? consoleToken,
+    ConsoleLogouts logouts,
     ILogger log,
     TimeProvider expiryClock)
 {
@@ -79,7 +80,7 @@ internal sealed class ConsoleAccess(
         await cluster.CatalogNotOlderThanAsync(cluster.MaxCatalogAge);
         var principal = TakesCertificateOf(request) ? request.CertificatePrincipal
             : TakesPasswordsFrom(request) ? await LogInAsync(request, cancellationToken)
-            : PrincipalWithoutLogin(request);
+            : await PrincipalWithoutUserAsync(request);
         var visitor = new Visitor(principal is null
             ? null
             : new ConnectionInfo(0, request.Client.ToString(), settings.Listeners[0].Name, cancellationToken)
@@ -124,6 +125,14 @@ internal sealed class ConsoleAccess(
         return header;
     }
 
+    /// <summary>Ends a request's login on all brokers, and returns the header line that removes its cookie.</summary>
+    public async Task<string> EndLoginAsync(HttpRequest request, Utf8JsonWriter json)
+    {
+        var login = _userLogin.Find(request) ?? TokenLogin.Find(request);
+        json.WriteBoolean("stored", login is null || await logouts.EndAsync(login));
+        return ConsoleLogin.End(request);
+    }
+
     /// <summary>Refuses a visitor who may not read <c>/metrics</c>.</summary>
     public void RequireMetrics(Visitor visitor)
     {
@@ -166,7 +175,7 @@ internal sealed class ConsoleAccess(
 
     private static bool Reaches(HttpRequest request, Listener listener) => IsLocal(request) || listener.Address.Host is "::" or "0.0.0.0";
 
-    private string? PrincipalWithoutLogin(HttpRequest request)
+    private async Task<string?> PrincipalWithoutUserAsync(HttpRequest request)
     {
         if (IsProtected)
         {
@@ -177,18 +186,35 @@ internal sealed class ConsoleAccess(
         }
 
         // With a token the address counts for nothing: a proxy on this machine may look like a local browser.
-        consoleToken?.Require(request, TokenLogin);
+        if (consoleToken is not null && await FindUserAsync(TokenLogin, request) is null)
+        {
+            consoleToken.Require(request);
+        }
+
         return consoleToken is not null || IsLocal(request) ? ConnectionInfo.Anonymous : null;
     }
+
+    private async Task<string?> FindUserAsync(ConsoleLogin kind, HttpRequest request) =>
+        ConsoleLogin.IsUsedBy(request) && kind.Find(request) is { } login && await logouts.HoldsAsync(login)
+            ? login.User
+            : null;
 
     private async Task<string> LogInAsync(HttpRequest request, CancellationToken cancellationToken)
     {
         if (ConsoleLogin.IsUsedBy(request))
         {
-            return UserPrefix + _userLogin.RequireUser(request);
+            return UserPrefix + (await FindUserAsync(_userLogin, request) ?? throw ConsoleLogin.Ended());
         }
 
         var (user, password) = HttpLogin.Read(request) ?? throw new ConsoleException(Unauthorized, "log in as a cluster user");
+
+        // HTTP Basic ends the name at its first colon, so a name with colons also comes in a header of its own.
+        var (name, both) = (Uri.UnescapeDataString(request.Header("X-Tansu-User") ?? ""), $"{user}:{password}");
+        if (both.StartsWith($"{name}:", StringComparison.Ordinal))
+        {
+            (user, password) = (name, both[(name.Length + 1)..]);
+        }
+
         try
         {
             return await logins.CheckAsync(request.Client, request.Slot, user, password, cancellationToken)
@@ -203,5 +229,13 @@ internal sealed class ConsoleAccess(
     private bool HasToken(HttpRequest request, ConnectionInfo user) =>
         CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(request.Header("X-Tansu-Token") ?? ""), Encoding.UTF8.GetBytes(TokenOf(user)));
 
-    private string TokenOf(ConnectionInfo user) => Convert.ToHexString(HMACSHA256.HashData(_secret, Encoding.UTF8.GetBytes(user.Principal)));
+    // A load balancer may send a change, such as a logout, to another broker than the one that gave the token.
+    private string TokenOf(ConnectionInfo user)
+    {
+        var shared = user.Principal == ConnectionInfo.Anonymous
+            ? consoleToken?.Secret
+            : cluster.Catalog.Security.DecoySecret;
+        byte[] key = [.. shared is { Length: > 0 } ? shared : _secret, .. "console token"u8];
+        return Convert.ToHexString(HMACSHA256.HashData(key, Encoding.UTF8.GetBytes(user.Principal)));
+    }
 }

@@ -6,13 +6,20 @@ using Tansu.Web.Http;
 
 namespace Tansu.Web.WebConsole;
 
+/// <summary>A login whose signature is valid.</summary>
+/// <param name="User">The user; empty for a login with the console's token.</param>
+/// <param name="BegunMs">The time of the login, in milliseconds since 1970.</param>
+/// <param name="EndMs">The time at which the login expires.</param>
+/// <param name="Id">A hash of the ticket, in hexadecimal digits.</param>
+internal sealed record LoginTicket(string User, long BegunMs, long EndMs, string Id);
+
 /// <summary>
 /// Keeps a browser logged in, so that the page need not keep a password or token. See
 /// docs/decisions/0033-logins-of-the-console.md.
 /// </summary>
 /// <remarks>
 /// A login has two halves. The ticket names the user and the end, and the page sends it in a header. The ticket's
-/// signature is in a cookie, which no script can read. Brokers keep nothing, so each of them accepts a login.
+/// signature is in a cookie, which no script can read. Each broker can verify a login by itself.
 /// </remarks>
 /// <param name="secretOf">Finds the secret that signs a user's tickets; null if there is no such user.</param>
 /// <param name="timeProvider">The clock.</param>
@@ -20,8 +27,7 @@ internal sealed class ConsoleLogin(Func<string, byte[]?> secretOf, TimeProvider 
 {
     private const string TicketHeader = "X-Tansu-Login";
     private const int NonceBytes = 16;
-
-    private static readonly TimeSpan Lifetime = TimeSpan.FromHours(12);
+    private const long LifetimeMs = 12 * TimeSpan.MillisecondsPerHour;
 
     private long NowMs => timeProvider.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -32,21 +38,21 @@ internal sealed class ConsoleLogin(Func<string, byte[]?> secretOf, TimeProvider 
     /// <summary>Makes the header line that removes the cookie.</summary>
     public static string End(HttpRequest request) => CookieLine(request, "; Max-Age=0");
 
+    /// <summary>Rejects a request whose login has ended, or has never begun.</summary>
+    public static ConsoleException Ended() =>
+        new(ConsoleException.Unauthorized, "the session has expired: log in again");
+
     /// <summary>Makes a ticket for a user who has just shown the password, and the header line of its cookie.</summary>
     public (string Ticket, string Header) Begin(HttpRequest request, string user)
     {
-        var endMs = NowMs + (long)Lifetime.TotalMilliseconds;
+        var endMs = NowMs + LifetimeMs;
         var nonce = Base64Url.EncodeToString(RandomNumberGenerator.GetBytes(NonceBytes));
         var ticket = string.Create(CultureInfo.InvariantCulture, $"{endMs}.{nonce}.{Uri.EscapeDataString(user)}");
         return (ticket, CookieLine(request, SignatureOf(ticket, user) ?? throw Ended()));
     }
 
-    /// <summary>Returns the user of a request's login.</summary>
-    /// <exception cref="ConsoleException">The login has ended, or has never begun.</exception>
-    public string RequireUser(HttpRequest request) => FindUser(request) ?? throw Ended();
-
-    /// <summary>Finds the user of a request's login; null if the login is not valid.</summary>
-    public string? FindUser(HttpRequest request)
+    /// <summary>Finds a request's login, even after its logout; null if it is forged or has expired.</summary>
+    public LoginTicket? Find(HttpRequest request)
     {
         var ticket = request.Header(TicketHeader) ?? "";
         if (ticket.Split('.', 3) is not [var end, _, var escaped]
@@ -66,11 +72,9 @@ internal sealed class ConsoleLogin(Func<string, byte[]?> secretOf, TimeProvider 
         var cookies = (request.Header("Cookie") ?? "").Split(';', StringSplitOptions.TrimEntries);
         bool IsExpected(string cookie) =>
             CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(cookie), expected);
-        return Array.Exists(cookies, IsExpected) ? user : null;
+        var id = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(ticket)));
+        return Array.Exists(cookies, IsExpected) ? new(user, endMs - LifetimeMs, endMs, id) : null;
     }
-
-    private static ConsoleException Ended() => new(ConsoleException.Unauthorized,
-        "the session has expired: log in again");
 
     // All ports of a host share their cookies, and tunnels to several clusters differ only in the port.
     private static string CookieNameOf(HttpRequest request) =>

@@ -20,6 +20,9 @@ internal sealed class ConsoleSite(
 {
     private const int MaxBodyBytes = 64 * 1024;
 
+    /// <summary>The limit for a record or a schema, which grows with escapes and indentation.</summary>
+    private const int MaxDocumentBytes = 1024 * 1024;
+
     /// <summary>The API's requests that wait, run or send. Health checks keep the port's other connections.</summary>
     private readonly FairPlaces _places = new(12, spare: 12);
 
@@ -54,16 +57,22 @@ internal sealed class ConsoleSite(
             return PageFiles.Answer(request);
         }
 
-        if (!await request.TryReadBodyAsync(MaxBodyBytes))
-        {
-            return JsonAnswer.Failure("413 Content Too Large",
-                $"the request body must be at most {MaxBodyBytes} bytes");
-        }
-
         try
         {
+            // Only an admitted user may take the memory for a large body.
+            var hasDocument = request is { Method: "POST", Path: "/api/records" or "/api/subject" };
+            if (!hasDocument)
+            {
+                await ReadBodyAsync(request, MaxBodyBytes);
+            }
+
             var visitor = await access.AdmitAsync(request, cancellationToken);
             request.Identify(visitor.User?.Principal);
+            if (hasDocument)
+            {
+                await ReadBodyAsync(request, MaxDocumentBytes);
+            }
+
             return request.TryEnter(_places)
                 ? await CallAsync(request, visitor, cancellationToken).WaitAsync(Timeout, cancellationToken)
                 : throw new ConsoleException(ConsoleException.TooMany, "the console is busy: try again");
@@ -97,6 +106,15 @@ internal sealed class ConsoleSite(
 
     private static bool IsOfApi(string path) => path.StartsWith("/api/", StringComparison.Ordinal);
 
+    private static async Task ReadBodyAsync(HttpRequest request, int limitBytes)
+    {
+        if (!await request.TryReadBodyAsync(limitBytes))
+        {
+            throw new ConsoleException(
+                "413 Content Too Large", $"the request body must be at most {limitBytes} bytes");
+        }
+    }
+
     private async Task<HttpAnswer> CallAsync(HttpRequest request, Visitor visitor, CancellationToken cancellationToken)
     {
         if (!Routes.Has(request.Method, request.Path))
@@ -115,7 +133,7 @@ internal sealed class ConsoleSite(
                 answer.Header = access.BeginLogin(request, answer.Json, visitor);
                 break;
             case ("DELETE", "/api/login"):
-                answer.Header = ConsoleLogin.End(request);
+                answer.Header = await access.EndLoginAsync(request, answer.Json);
                 break;
             case ("GET", "/api/overview"):
                 access.RequireMetrics(visitor);

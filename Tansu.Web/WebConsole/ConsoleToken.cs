@@ -37,16 +37,11 @@ internal sealed class ConsoleToken(string token, RateLimitedLog refusals)
         return token is null ? null : new ConsoleToken(token, new RateLimitedLog(log, clock));
     }
 
-    /// <summary>Refuses a request without this token, or a login that was made with it.</summary>
-    public void Require(HttpRequest request, ConsoleLogin login)
+    /// <summary>Rejects a request without this token. Call it for requests that have no valid login.</summary>
+    public void Require(HttpRequest request)
     {
         if (ConsoleLogin.IsUsedBy(request))
         {
-            if (login.FindUser(request) is not null)
-            {
-                return;
-            }
-
             // A client can sign a login with a token that it guesses.
             Warn(request, "the session has expired or was created with an invalid token");
         }

@@ -58,6 +58,7 @@ let tests =
         Readers.tests
         TheirData.tests
         Tier.ci ConsoleApi.tests
+        Tier.ci ConsoleLogouts.tests
         Tier.ci ConsoleGroups.tests
         HttpPorts.tests
         Tier.ci ConsoleSchemas.tests

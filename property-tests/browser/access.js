@@ -33,6 +33,7 @@ exports.editsAccess = async ({ page, see, row, open, press, type }) => {
         await press('New ACL');
         await type('User', 'bert');
         await page.getByLabel('Permission').selectOption(permission);
+        await page.getByLabel('Resource').selectOption('Group');
         await page.getByLabel('Match').selectOption('Prefixed');
         await type(/^Name/, STRANGE);
         for (const operation of operations) await page.getByLabel(operation, { exact: true }).check();
@@ -57,14 +58,14 @@ exports.editsAccess = async ({ page, see, row, open, press, type }) => {
     await closed();
     assert.equal(await statusOf(page, 'bert', 'sécond', 'topics'), 200);
 
-    await acl('Allow', ['Read', 'Write']);
+    await acl('Allow', ['Read', 'Describe']);
     await acl('Deny', ['Read']);
-    await press(`Delete User:bert may Read Topic ${STRANGE}…`);
+    await press(`Delete User:bert may Read Group ${STRANGE}…`);
     await press('Delete');
     await closed();
     await gone('User:bert may Read');
     await row('User:bert may not Read');
-    await row('User:bert may Write');
+    await row('User:bert may Describe');
 
     await press('New quota');
     await type(/^User/, 'bert');

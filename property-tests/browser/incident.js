@@ -54,15 +54,15 @@ async function times(user, producer) {
     await page.getByLabel('From', { exact: true }).selectOption('time');
     for (const [text, expected] of [
         [shown.slice(0, 19), `Add a time zone: ${shown}`],
-        [shown, /^2 records/],
-        [new Date(START_MS + 298_000).toISOString(), /^3 records/],
-        [`${START_MS / 1000 + 297}`, /^4 records/],
+        [shown, /^1 record/],
+        [new Date(START_MS + 298_000).toISOString(), /^2 records/],
+        [`${START_MS / 1000 + 297}`, /^3 records/],
     ]) {
         await type('Since', text);
         await press('Show');
         await see(expected);
     }
-    assert.deepEqual(await values(page), ['297', '298', '299', 'late']);
+    assert.deepEqual(await values(page), ['297', '298', '299']);
     await check(user, 'times');
 }
 

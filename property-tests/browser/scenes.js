@@ -140,13 +140,15 @@ exports.tour = async user => {
     await strangeRecords(user, producer, topic);
     await strangeClients(user, topic);
     await user.open('Tables');
-    await user.see(/No tables/);
+    await user.see(/No tables|or there is none/);
     await user.open('Audit');
     await user.row(`create topic ${topic}`);
     await fitsAndIsText(user.page);
     await user.page.setViewportSize({ width: 900, height: 700 });
-    const { height } = await user.page.getByText('User:ANONYMOUS').last().boundingBox();
-    assert.ok(height < 30, 'a user name stays on one line beside a long topic name');
+    // A refresh can replace the element while it is measured.
+    let box;
+    while (!box) box = await user.page.getByText(/^User:(ANONYMOUS|root)/).last().boundingBox();
+    assert.ok(box.height < 30, 'a user name stays on one line beside a long topic name');
 };
 
 exports.login = async user => {

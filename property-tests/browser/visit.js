@@ -1,11 +1,14 @@
 // Opens the console in Chromium and plays a scene: `node visit.js SCENE URL BOOTSTRAP`.
 // Fails for any script error, any breach of the content security policy, and any request to another address.
+// With CONSOLE_LOGIN=USER:PASSWORD, the page, its API requests and the Kafka clients log in first.
 const assert = require('node:assert/strict');
 const { execSync } = require('node:child_process');
 const { chromium } = require('playwright-core');
 const { Kafka, logLevel } = require('../clients/node_modules/kafkajs');
 const { undo } = require('./undo');
+const { logIn, sessions } = require('./sessions');
 const scenes = {
+    sessions, ...require('./selection'),
     ...require('./letters'), ...require('./fields'),
     undo, ...require('./scenes'), ...require('./work'), ...require('./figures'), ...require('./screenshots'),
     ...require('./surveys'), ...require('./incident'), ...require('./remedies'), ...require('./cleanup'),
@@ -16,12 +19,23 @@ async function visit(scene, url, bootstrap) {
         executablePath: execSync('command -v chromium').toString().trim(),
         args: ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync', '--disable-lcd-text'],
     });
-    const page = await browser.newPage({ baseURL: url, viewport: { width: 1100, height: 800 }, timezoneId: scenes[scene].zone ?? 'UTC', permissions: ['clipboard-read', 'clipboard-write'] });
-    page.setDefaultTimeout(90_000);
+    const context = await browser.newContext({
+        baseURL: url,
+        viewport: { width: 1100, height: 800 },
+        timezoneId: scenes[scene].zone ?? 'UTC',
+        permissions: ['clipboard-read', 'clipboard-write'],
+    });
+    context.setDefaultTimeout(90_000);
+    const page = await context.newPage();
+    const login = !scenes[scene].logsIn && process.env.CONSOLE_LOGIN;
+    const [username, password] = login ? login.split(':') : [];
+    const basic = login && { Authorization: `Basic ${Buffer.from(login).toString('base64')}` };
+    const sasl = login ? { mechanism: 'plain', username, password } : undefined;
     // The console refuses a request that has waited for its turn for too long. The page asks again, and so do scenes.
     for (const method of ['get', 'post', 'fetch']) {
         const send = page.request[method].bind(page.request);
-        page.request[method] = async (...request) => {
+        page.request[method] = async (address, options) => {
+            const request = [address, { ...options, headers: { ...basic, ...options?.headers } }];
             let answer = await send(...request);
             while (answer.status() === 429) answer = await send(...request);
             return answer;
@@ -35,10 +49,12 @@ async function visit(scene, url, bootstrap) {
     const front = page.locator('body:not(:has(dialog[open])), dialog[open]').last();
     try {
         await page.goto('/');
+        if (login) await logIn(page, username, password);
         await scenes[scene]({
             page,
             bootstrap,
-            kafka: clientId => new Kafka({ clientId, brokers: [bootstrap], connectionTimeout: 30000, logLevel: logLevel.NOTHING }),
+            kafka: clientId => new Kafka(
+                { clientId, sasl, brokers: [bootstrap], connectionTimeout: 30000, logLevel: logLevel.NOTHING }),
             see: text => page.getByText(text).first().waitFor(),
             row: name => front.getByRole('row', { name }).first().waitFor(),
             open: name => page.getByRole('link', { name, exact: true }).press('Enter'),

@@ -39,6 +39,8 @@ function setPassword(known, onDone) {
         secret('Confirm password', 'again'),
         note(known ? 'The user will be logged out of the console.' : 'The user needs ACLs to do anything.'),
     ], known ? 'Save' : 'Create', async ({ user = known, password, again }) => {
+        // Such a space is invisible in the list, so the user would log in without it.
+        if (!known && user !== user.trim()) throw new Error('the name must not begin or end with a space');
         if (password !== again) throw new Error('the passwords do not match');
         const taken = known ? [] : (await getAll('users')).map(({ name }) => name);
         if (taken.includes(user)) throw new Error('this user already exists');
@@ -86,7 +88,7 @@ function addAcls(onDone) {
     ], 'Create', async ({ user, permission, resourceType, pattern, resource = 'kafka-cluster', host }) => {
         const operation = new FormData(form).getAll('operation').join();
         if (!operation) throw new Error('choose an operation');
-        const principal = /^[A-Za-z]+:/.test(user) ? user : `User:${user}`;
+        const principal = /^(User|Group):/.test(user) ? user : `User:${user}`;
         const acl = { principal, permission, operation, resourceType, pattern, name: resource, host: host || '*' };
         await createAcls(acl, onDone);
     });

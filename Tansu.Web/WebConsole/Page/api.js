@@ -15,8 +15,27 @@ function storage() {
 // Whether the broker has asked for the console's token in place of a user.
 export let wantsToken = false;
 
-export const hasLogin = () => Boolean(storage()?.getItem(TICKET));
-const loginHeaders = () => (hasLogin() ? { 'X-Tansu-Login': storage().getItem(TICKET) } : {});
+// All tabs share the storage. Each keeps the ticket of the user that it shows, and so never acts as another.
+let ticket = storage()?.getItem(TICKET);
+
+function keep(fresh) {
+    ticket = fresh;
+    if (fresh) storage()?.setItem(TICKET, fresh);
+    else storage()?.removeItem(TICKET);
+}
+
+// Follows the logins and logouts of other tabs.
+export const onOtherLogin = restart => addEventListener('storage', () => {
+    if (storage().getItem(TICKET) === ticket) return;
+    ticket = storage().getItem(TICKET);
+    restart();
+});
+
+export const hasLogin = () => Boolean(ticket);
+const loginHeaders = () => (ticket ? { 'X-Tansu-Login': ticket } : {});
+
+// An editor starts with at most half of the broker's limit for a record or schema, which leaves room for the edit.
+export const isEditable = content => new Blob([JSON.stringify(content)]).size <= 512 * 1024;
 
 export const sleep = ms => new Promise(resolve => setTimeout(resolve, ms));
 
@@ -77,8 +96,12 @@ export async function logIn({ user, password, token }) {
     const Authorization = token
         ? `Bearer ${token.trim().replace(/[^!-~]/g, ' ')}`
         : `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
-    const { ticket } = await change('POST', 'login', {}, undefined, { Authorization });
-    storage()?.setItem(TICKET, ticket);
+    const headers = { Authorization, 'X-Tansu-User': encodeURIComponent(user ?? '') };
+    const login = await change('POST', 'login', {}, undefined, headers).catch(error => {
+        if (error.status === 401 && user !== user?.trim()) error.message += '. The name begins or ends with a space';
+        throw error;
+    });
+    keep(login.ticket);
     await get('session').catch(error => {
         throw error.status === 401
             ? new Error('logging in requires cookies and site data: allow them for this address')
@@ -86,8 +109,13 @@ export async function logIn({ user, password, token }) {
     });
 }
 
+// Returns a warning if a copy of the login may still work.
 export async function logOut() {
+    const ending = change('DELETE', 'login', {}).then(
+        ({ stored }) => !stored && 'The logout is not in the store yet, so a broker that starts now would miss it.',
+        error => error.status !== 401 && `The logout failed (${error.message}), and only this browser is logged out.`);
     // Without its ticket the cookie opens nothing, so a broker that does not answer is no reason to stay logged in.
-    await change('DELETE', 'login', {}).catch(() => {});
-    storage()?.removeItem(TICKET);
+    keep(null);
+    const problem = await ending;
+    return problem && `${problem} If somebody may have copied the login, change the password or token.`;
 }

@@ -13,7 +13,8 @@ const listPage = (heading, remark, load, whenEmpty, columns) => ({ live }) => {
 
 const listOf = path => () => getAll(path);
 
-const NO_TABLES = "No tables. Set tansu.lake in a topic's settings to create one.";
+const NEW_TABLE = "Set tansu.lake in a topic's settings to create one.";
+const VISIBLE_TABLES = 'A table is listed only if you have the DescribeConfigs ACL on its topic.';
 
 const TABLE_COLUMNS = {
     Topic: row => link('records', row.topic),
@@ -31,13 +32,15 @@ const queryCard = ({ topic, python }) => card(`Query ${topic} in Python`,
     element('div.row.command', element('pre.wide', python), copyButton('Copy', python)));
 
 // Shows how to query the first table that the filter keeps.
-export function tables({ live }) {
+export function tables({ live, session }) {
+    const hasAcls = session.principal !== 'User:ANONYMOUS';
+    const whenEmpty = `${hasAcls ? 'You are not authorized to see any table, or there is none' : 'No tables'}. `;
     const [filter, list] = filtered(live, () => get('tables'), ({ tables: all, queries = [] }, keep) => {
         const rows = keep(all);
         const query = queries.find(({ topic }) => topic === rows[0]?.topic);
-        return [card(null, table(rows, none(all, NO_TABLES), TABLE_COLUMNS)), query && queryCard(query)];
+        return [card(null, table(rows, none(all, whenEmpty + NEW_TABLE), TABLE_COLUMNS)), query && queryCard(query)];
     });
-    return [title('Tables', filter), list];
+    return [title('Tables', filter), hasAcls && note(VISIBLE_TABLES), list];
 }
 
 // Reading a table costs requests to the lake, so this page does not renew itself.

@@ -1,6 +1,6 @@
 // Logs the visitor in, and shows the page that the address names.
 import { access } from './access.js';
-import { get, hasLogin, logIn, logOut, pause, wantsToken } from './api.js';
+import { get, hasLogin, logIn, logOut, onOtherLogin, pause, wantsToken } from './api.js';
 import { forgetPointer } from './charts.js';
 import { cleanupGroups, cleanupTopics } from './cleanup.js';
 import { button, element, field, fill, form, note, problem, title } from './elements.js';
@@ -81,26 +81,34 @@ function showPage(session) {
     main.replaceChildren(element('div.stack', make({ name, parameters, session, signal, ...boxes })));
 }
 
-function askForLogin() {
+function clear() {
     visit?.abort();
     window.onhashchange = null;
     fill(document.querySelector('#user'));
+    main.replaceChildren();
+}
+
+function askForLogin(warning) {
+    clear();
     const secret = wantsToken ? 'token' : 'password';
     main.replaceChildren(element('div.card.login', form([
         title('Log in'),
+        warning && element('p.banner.warning', warning),
         wantsToken
             ? note('The token is in WEB_CONSOLE_TOKEN. If that is "random", the broker printed the token at startup.')
             : field('User', { name: 'user', required: true, autocomplete: 'username', autocapitalize: 'none' }),
         field(sentence(secret), { name: secret, type: 'password', required: true, autocomplete: 'current-password' }),
         !isSecureContext && note(`This connection is not encrypted: others on the network can read your ${secret}.`),
-    ], 'Log in', values => logIn(values).then(start))));
+    ], 'Log in', values => logIn(values).then(() => start()))));
     main.querySelector('input').focus();
 }
 
-async function start() {
-    const session = await get('session');
+function showSession(session) {
     const user = session.principal === 'User:ANONYMOUS' ? '' : session.principal?.replace(/^User:/, ' ');
-    const leave = button(`Log out${user}`, () => logOut().then(() => location.reload()));
+    const leave = button(`Log out${user}`, () => {
+        clear();
+        logOut().then(warning => (warning ? start(warning) : location.reload()));
+    });
     fill(document.querySelector('#user'), hasLogin() && session.principal && leave);
     window.onhashchange = () => {
         showPage(session);
@@ -110,4 +118,15 @@ async function start() {
     showPage(session);
 }
 
-start().catch(error => (error.status === 401 ? askForLogin() : fill(main, element('p', { role: 'alert' }, sentence(error.message)))));
+function start(warning) {
+    clear();
+    const { signal } = visit = new AbortController();
+    get('session', {}, signal).then(showSession, error => {
+        if (signal.aborted) return;
+        if (error.status === 401) askForLogin(warning);
+        else fill(main, element('p', { role: 'alert' }, warning ?? sentence(error.message)));
+    });
+}
+
+onOtherLogin(start);
+start();

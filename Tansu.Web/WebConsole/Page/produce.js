@@ -1,11 +1,11 @@
 // Produces a new record, or an edited copy of a stored one.
-import { change, get } from './api.js';
+import { change, get, isEditable } from './api.js';
 import { agree, ask, check, choice, element, field, fill, note, partitionerChoice, reveal } from './elements.js';
 import { bytes } from './format.js';
-import { pairs } from './topics.js';
+import { headerLines, headersOf } from './headers.js';
 
 const PARTS = ['key', 'value'];
-const MAX_BODY_BYTES = 64 * 1024;
+const MAX_EDITED_BYTES = 64 * 1024;
 
 // Two encodings besides the subjects, whose names never begin with a space.
 const BASE64 = ' base64';
@@ -38,18 +38,16 @@ function originalOf(part, stored, decoded) {
     return { exact, text: text ?? '', encoding: text === null ? undefined : isBinary || name !== part ? BASE64 : '' };
 }
 
-// Writes a header on one line. A line that stays as it is stands for the stored bytes, whatever they are.
-function headerLine({ key, keyBase64, value, valueBase64 }) {
-    const text = (plain, base64) => (base64 === undefined ? plain ?? '(null)' : `(Base64 ${base64})`);
-    return `${text(key, keyBase64)}=${text(value, valueBase64)}`.replace(/\r/g, '\\r').replace(/\n/g, '\\n');
-}
+const breaksOf = (text = '') => text.match(/\r\n?|\n/g) ?? [];
+const MIXED_BREAKS = 'The value has several kinds of line breaks, so you can edit lines, but not add or remove any.';
+const hasMixedBreaks = original => original?.encoding === '' && new Set(breaksOf(original.text)).size > 1;
 
-function headersOf(text, stored) {
-    const unused = [...stored];
-    return text.split('\n').flatMap(line => {
-        const at = unused.findIndex(header => headerLine(header) === line);
-        return at < 0 ? pairs(line).map(([key, value]) => ({ key, value })) : unused.splice(at, 1);
-    });
+// A text area turns each line break into LF, so the edited text gets the stored ones back.
+function withBreaksOf(original, text) {
+    const breaks = original?.encoding === '' ? breaksOf(original.text) : [];
+    if (!hasMixedBreaks(original)) return text.replaceAll('\n', breaks[0] ?? '\n');
+    if (breaksOf(text).length !== breaks.length) throw new Error(MIXED_BREAKS);
+    return text.replace(/\n/g, () => breaks.shift());
 }
 
 const encodingOf = (form, part) => form[`${part}Subject`]?.value ?? '';
@@ -69,9 +67,9 @@ function followKey(form, original, partition) {
 }
 
 // Turns the form into a request. A key or value that was not edited keeps its stored bytes.
-function requestOf(form, topic, originals, storedHeaders) {
+function requestOf(form, topic, originals) {
     const parameters = { topic, partitioner: form.partitioner.value || undefined };
-    const record = { partition: form.partition.value, headers: headersOf(form.headers.value, storedHeaders) };
+    const record = { partition: form.partition.value, headers: headersOf(form.headers.value) };
     for (const [index, part] of PARTS.entries()) {
         const original = originals[index];
         const [text, encoding] = [form[part].value, encodingOf(form, part)];
@@ -84,7 +82,7 @@ function requestOf(form, topic, originals, storedHeaders) {
         } else if (encoding === BASE64) {
             record[`${part}Base64`] = text.trim();
         } else {
-            record[part] = text;
+            record[part] = encoding ? text : withBreaksOf(original, text);
             if (encoding === OWN_SCHEMA) parameters[`${part}SchemaId`] = original.id;
             else parameters[`${part}Subject`] = encoding || undefined;
             // Consumers prefer this header to the id that the new bytes have.
@@ -107,11 +105,12 @@ export function write(topic, onWritten, stored, decoded) {
         stored && note(`Produces a new record, and leaves offset ${stored.offset} as it is.`),
         field('Key', { name: 'key', placeholder: 'null', value: originals[0]?.text ?? '' }),
         field('Value', { name: 'value', rows: 6, value: originals[1]?.text ?? '' }, 'textarea'),
+        hasMixedBreaks(originals[1]) && note(MIXED_BREAKS),
         check('Tombstone', 'tombstone', 'true'),
         choices,
         field('Headers, one per line', {
             name: 'headers', placeholder: 'source=console', rows: headers.length > 1 ? 4 : 2,
-            value: headers.map(headerLine).join('\n'),
+            value: headerLines(headers),
         }, 'textarea'),
         element('div.row',
             field('Partition',
@@ -119,7 +118,7 @@ export function write(topic, onWritten, stored, decoded) {
             partitionerChoice()),
     ], 'Produce', async ({ key, tombstone }) => {
         await loading;
-        const request = requestOf(form, topic, originals, headers);
+        const request = requestOf(form, topic, originals);
         const produce = () => change('POST', 'records', ...request).then(onWritten);
         if (!tombstone) return produce();
         agree('Send a tombstone?',
@@ -140,14 +139,15 @@ export function write(topic, onWritten, stored, decoded) {
 
 // Opens the form with a record. The page may show it cut or in another format, so it is read anew.
 export async function edit(topic, { partition, offset, keySize, valueSize }, onWritten) {
-    const tooLarge = new Error(`the console produces records of up to ${bytes(MAX_BODY_BYTES)}: `
+    const tooLarge = new Error(`the console edits records of up to ${bytes(MAX_EDITED_BYTES)}: `
         + 'download the value, and use "tansu cat produce --whole-file"');
-    if (keySize + valueSize > MAX_BODY_BYTES) throw tooLarge;
+    if (keySize + valueSize > MAX_EDITED_BYTES) throw tooLarge;
     const read = async how =>
         (await get('records', { topic, partition, from: offset, to: offset + 1, ...how })).records[0];
     const stored = await read({ stored: true });
-    const decoded = await read({ decode: true, readable: true, bytes: 2 * MAX_BODY_BYTES });
+    const decoded = await read({ decode: true, readable: true, bytes: 2 * MAX_EDITED_BYTES });
     if (!stored || !decoded) throw new Error('the record has been deleted');
-    if (new Blob([decoded.key ?? '', decoded.value ?? '']).size > MAX_BODY_BYTES) throw tooLarge;
+    if (new Blob([decoded.key ?? '', decoded.value ?? '']).size > MAX_EDITED_BYTES) throw tooLarge;
+    if (!isEditable(stored)) throw tooLarge;
     write(topic, onWritten, stored, decoded);
 }

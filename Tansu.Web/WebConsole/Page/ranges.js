@@ -62,17 +62,19 @@ export const askedBy = form => Object.fromEntries([...new FormData(form)]
     .filter(([name, value]) => (name === 'search' ? value : value.trim()) !== '')
     .map(([name, value]) => [name, TIMES.includes(name) ? parseTime(value) : value]));
 
-// Finds the ranges to read, which end before the records that open transactions hold back.
+// Finds the ranges to read, which end before the records that open transactions hold back. Timestamps need
+// not rise with offsets, so `until` does not end a range. It gives `sparseFrom`, past which only late records match.
 export async function rangesOf(topic, { partition, first, last, since, until }, signal) {
     const offsets = time => get('offsets', { topic, time, heldIn: partition }, signal);
     const { partitions: starts, heldBy } = await offsets(since);
     const ends = until === undefined ? [] : (await offsets(until)).partitions;
     if (partition && !starts[+partition]) throw new Error(`the topic has no partition ${partition}`);
     const ranges = starts.filter(row => !partition || row.partition === +partition).map(row => {
-        const latest = Math.min(ends[row.partition]?.earliest ?? row.latest, last ? +last + 1 : Infinity);
+        const latest = Math.min(row.latest, last ? +last + 1 : Infinity);
         const from = Math.max(row.earliest, first ?? 0);
         const stable = Math.min(latest, Math.max(from, row.stable));
-        return { partition: row.partition, from, to: Math.min(latest, row.stable), latest, stable };
+        const sparseFrom = ends[row.partition]?.earliest;
+        return { partition: row.partition, from, to: Math.min(latest, row.stable), latest, stable, sparseFrom };
     });
     return { ranges, heldBy };
 }

@@ -19,23 +19,29 @@ export const isSearch = query => Boolean(query.search || query.where);
 export class Reading {
     skipped = 0;
     #ranges;
+    #sparse;
     #total;
 
-    // Each range has `partition`, `from` and `to`, which is the offset after its last record.
+    // Each range has `partition`, `from` and `to`, which is the offset after its last record. The offsets from its
+    // `sparseFrom` on are searched last, so that they do not delay the other records.
     constructor(query, ranges, isBackwards, onAnswer) {
         this.query = query;
         this.onAnswer = onAnswer;
         this.isBackwards = isBackwards;
-        const unread = ranges.filter(isUnread);
+        this.isSearch = isSearch(query);
+        const cutOf = ({ from, to, sparseFrom = to }) => Math.max(from, Math.min(to, sparseFrom));
+        const unread = ranges.map(range => ({ ...range, to: cutOf(range) })).filter(isUnread);
+        this.#sparse = ranges.map(range => ({ ...range, from: cutOf(range), found: [], window: MAX_LIMIT }))
+            .filter(isUnread);
         // Of many partitions, most have no record on the first page. Three records of each tell which.
         const share = Math.max(3, Math.min(PAGE_RECORDS + 1, Math.ceil(2 * PAGE_RECORDS / unread.length)));
-        const window = isSearch(query) ? MAX_LIMIT : share;
+        const window = this.isSearch ? MAX_LIMIT : share;
         this.#ranges = unread.map(range => ({ ...range, found: [], window }));
         this.#total = this.#left;
     }
 
     get #left() {
-        return this.#ranges.reduce((sum, range) => sum + range.to - range.from, 0);
+        return [...this.#ranges, ...this.#sparse].reduce((sum, range) => sum + range.to - range.from, 0);
     }
 
     get progress() {
@@ -43,6 +49,10 @@ export class Reading {
     }
 
     get isDone() {
+        return this.#isDrained && this.#sparse.length === 0;
+    }
+
+    get #isDrained() {
         return this.#ranges.every(range => !isUnread(range) && range.found.length === 0);
     }
 
@@ -52,12 +62,16 @@ export class Reading {
 
     // Returns the next record, or else reads on and returns nothing. An aborted step loses no record.
     async step(signal) {
+        if (this.#isDrained) {
+            this.#ranges = this.#sparse.splice(0);
+            this.isSearch = true;
+        }
         const ready = this.#ranges.filter(range => range.found.length > 0);
         // A range's next record alone may be a late one, so a list ranks the range by at least two.
-        const least = isSearch(this.query) ? 1 : 2;
+        const least = this.isSearch ? 1 : 2;
         const empty = this.#ranges.filter(range => range.found.length < least && isUnread(range));
         // A search shows each match at once, since other partitions may have none for long.
-        if (empty.length > 0 && !(isSearch(this.query) && ready.length > 0)) {
+        if (empty.length > 0 && !(this.isSearch && ready.length > 0)) {
             await this.#read([...new Set([...empty, ...this.#soonEmpty(ready)])], signal);
             return undefined;
         }
@@ -114,7 +128,7 @@ export class Reading {
 
     // The window grows while it finds little. A search keeps it short, so that matches show soon.
     #take(range, { records, skipped }, rest) {
-        const widest = isSearch(this.query) ? MAX_WINDOW : range.to;
+        const widest = this.isSearch ? MAX_WINDOW : range.to;
         if (records.length < PAGE_RECORDS / 2) range.window = Math.min(widest, range.window * 4);
         range.found.push(...records);
         this.skipped += skipped;

@@ -1,8 +1,8 @@
 // Browses, searches and follows the records of a topic.
 import { pause } from './api.js';
-import { button, card, copyButton, element, fill, problem } from './elements.js';
+import { button, card, copyButton, element, fill, link, problem } from './elements.js';
 import { FieldNotes, withField } from './fields.js';
-import { consumeCommand, counted, sentence } from './format.js';
+import { consumeCommand, counted, exactTime, sentence } from './format.js';
 import { patternOf } from './hits.js';
 import { write } from './produce.js';
 import { askedBy, rangeForm, rangesOf } from './ranges.js';
@@ -15,13 +15,17 @@ import { heldBack, topicHead } from './topics.js';
 const MAX_FOLLOWED = 500;
 const MAX_MISSING = 3;
 
+const typedIn = form => `${new URLSearchParams(new FormData(form))}`;
+
 // Lists the records that its form asks for. Each job ends the one before.
 class RecordList {
     #job;
+    #typed;
     #asked;
     #query;
     #source;
     #reading;
+    #locating;
     #ranges;
     #awaited = new Map();
     #hasSchemas;
@@ -34,9 +38,11 @@ class RecordList {
     stop = button('Stop', () => this.#job.abort());
     more = button('More', () => this.#run(signal => this.#readPage(signal)));
     following = button('Follow', () => (this.isFollowing ? this.#job.abort() : this.#run(signal => this.#follow(signal), true)));
-    resending = button('Resend all…', () => this.#resend(), '.small');
-    saving = button('Download all…', () => saveLines(this.#selection, this.#query, this.#ranges), '.small');
+    resending = button('Resend all…', () => this.#withRanges(() => this.#resend()), '.small');
+    saving = button('Download all…',
+        () => this.#withRanges(() => saveLines(this.#selection, this.#query, this.#ranges)), '.small');
     copying = copyButton('Copy the list as a command', () => this.#command, '.small');
+    produced = element('p.banner', { hidden: true, ariaLive: 'polite' });
     placement = element('p.banner.warning', { hidden: true });
     held = element('div.stack', { hidden: true });
     missing = element('div.banner.warning', { hidden: true });
@@ -46,6 +52,7 @@ class RecordList {
         this.isCompacted = compactionOf(topic);
         this.listener = listener;
         this.form = rangeForm(parameters, () => this.browse(), this.following);
+        this.copying.addEventListener('click', event => this.#showTyped() || event.stopImmediatePropagation(), true);
         leaving.addEventListener('abort', () => this.#job.abort());
     }
 
@@ -56,7 +63,7 @@ class RecordList {
     browse() {
         this.#run(async signal => {
             const asked = this.#begin();
-            const { ranges, heldBy } = await rangesOf(this.topic, asked, signal);
+            const { ranges, heldBy } = await (this.#locating = rangesOf(this.topic, asked, signal));
             this.#showHeld(heldBack(ranges, heldBy));
             this.#ranges = ranges;
             if (asked.first) this.#checkStart(+asked.first, ranges);
@@ -65,14 +72,33 @@ class RecordList {
         });
     }
 
-    showWritten({ note }) {
+    showWritten({ partition, offset, note }) {
+        const own = link('record', this.topic, `offset ${offset} of partition ${partition}`, { partition, offset });
+        fill(this.produced, 'Produced ', own, '.');
+        this.produced.hidden = false;
         Object.assign(this.placement, { hidden: !note, textContent: note ? sentence(note) : '' });
         if (!this.isFollowing) this.browse();
     }
 
+    // Shows what was typed without "Show", since an action must follow the form. False if the form is invalid.
+    #showTyped() {
+        if (this.#typed !== typedIn(this.form)) this.form.requestSubmit();
+        return this.#typed === typedIn(this.form);
+    }
+
+    // The list awaits the same promise first, so it has stored the ranges or shown the failure by then.
+    #withRanges(action) {
+        if (!this.#showTyped()) return;
+        const locating = this.#locating;
+        locating.then(() => locating === this.#locating && action(), () => {});
+    }
+
     get #selection() {
-        const { search, where } = this.#query;
-        const filters = `${where ? `with ${where} ` : ''}${search ? `that contain "${search}" ` : ''}`;
+        const { search, where, since, until } = this.#query;
+        const filters = [
+            where && `with ${where}`, search && `that contain "${search}"`,
+            since !== undefined && `since ${exactTime(since)}`, until !== undefined && `before ${exactTime(until)}`,
+        ].filter(Boolean).map(text => `${text} `).join('');
         return `all records ${filters}in the list's range, including further pages`;
     }
 
@@ -139,6 +165,8 @@ class RecordList {
         const chosen = { where: asked.where, fields: asked.fields };
         const formats = formatsOf(asked);
         this.#query = { topic, search: asked.search, ignoreCase: asked.search && !asked.exact, ...chosen, ...formats };
+        if (!this.isFollowing) Object.assign(this.#query, { since: asked.since, until: asked.until });
+        this.#typed = typedIn(this.form);
         this.#source = {
             topic, formats, listener, chosen, isCompacted, hits: patternOf(this.#query),
             onField: added => this.#addField(added),
@@ -187,7 +215,8 @@ class RecordList {
         this.copying.hidden = !this.#asked;
         this.status.textContent = [
             counted(this.lines.childElementCount, 'record'),
-            reading && isSearch(reading.query) && `${Math.floor(100 * reading.progress)} % searched`,
+            reading && (isSearch(reading.query) || (reading.isSearch && !reading.isDone))
+                && `${Math.floor(100 * reading.progress)} % searched`,
             reading?.skipped && `${counted(reading.skipped, 'record')} skipped, in batches too large for the console`,
         ].filter(Boolean).join(' · ');
     }
@@ -252,6 +281,7 @@ export function records({ name: topic, parameters, session, signal }) {
     return [
         topicHead(topic, 'records',
             button('Produce a record', () => write(topic, written => list.showWritten(written)), '.primary')),
+        list.produced,
         list.placement,
         list.form,
         list.failure,

@@ -1,5 +1,5 @@
 // Shows the subjects of the schema registry, their versions, and their differences. Changes subjects.
-import { change, get } from './api.js';
+import { change, get, isEditable } from './api.js';
 import { differences, linesOf } from './difference.js';
 import {
     ask, badge, button, card, check, choice, copyButton, element, field, fill, link, note, problem, reveal, title,
@@ -117,7 +117,15 @@ export function subject({ name, parameters, signal }) {
         failure.textContent = '';
         fill(content, comparison(older, shown));
     }
-    form.onchange = () => {
+    // The options are in descending order, and a version is never compared with itself.
+    function compareWith(wanted) {
+        const options = [...form.older.options];
+        for (const option of options) option.disabled = option.value === form.shown.value;
+        const previous = options.find(({ value }) => value && +value < +form.shown.value)?.value ?? '';
+        form.older.value = wanted === 'none' ? '' : wanted && wanted !== form.shown.value ? wanted : previous;
+    }
+    form.onchange = ({ target }) => {
+        if (target === form.shown) compareWith();
         remember({ version: form.shown.value, older: form.older.value || 'none' });
         show().catch(onError);
     };
@@ -126,7 +134,7 @@ export function subject({ name, parameters, signal }) {
         form.replaceChildren(
             choice('Version', 'shown', options), choice('Compared with', 'older', [['', 'none'], ...options]));
         form.shown.value = wanted.version ?? versions[0];
-        form.older.value = wanted.older === 'none' ? '' : wanted.older ?? versions[1] ?? '';
+        compareWith(wanted.older);
         return show();
     }).catch(onError);
     load(parameters);
@@ -136,6 +144,10 @@ export function subject({ name, parameters, signal }) {
     }
     const action = (text, open, onDone) =>
         button(text, () => read().then(latest => open(name, latest, onDone), onError));
-    const actions = [action('Settings', configure, show), action('New version', register, showRegistered)];
+    function registerIfEditable(_, latest, onDone) {
+        if (isEditable(textOf(latest))) register(name, latest, onDone);
+        else failure.textContent = 'The schema is too large to edit here: use "tansu schema register".';
+    }
+    const actions = [action('Settings', configure, show), action('New version', registerIfEditable, showRegistered)];
     return [title(name, ...actions), form, failure, content];
 }

@@ -3,10 +3,14 @@ import { change, get } from './api.js';
 import { agree, ask, badge, button, card, element, field, link, note, rowButton, title, unbroken } from './elements.js';
 import { bytes, counted, duration, number, sentence } from './format.js';
 import { place, remember } from './place.js';
-import { filterBox, table } from './tables.js';
+import { filterBox, forgetTables, table } from './tables.js';
 
 // The rates by which the brokers choose the busiest rows, by the heading that the visitor sorts by.
-const ORDERS = { '-Requests': 'requests', '-Errors': 'errors', '-Throttled': 'throttled' };
+const ORDERS = new Map(Object.entries({
+    Requests: 'requests', In: 'bytes-in', Out: 'bytes-out', 'Records in': 'records-in', 'Records out': 'records-out',
+    Errors: 'errors', Throttled: 'throttled',
+}));
+const BUSIEST_ROWS = 20;
 const MONEY = new Intl.NumberFormat('en', { style: 'currency', currency: 'USD' });
 
 const RATES = {
@@ -23,17 +27,29 @@ const notices = answer => (answer.notices ?? []).map(text => element('p.banner.w
 const covered = answer => counted(answer.brokers.length, 'broker');
 const userName = principal => unbroken(principal?.replace(/^User:/, '') ?? '–');
 
-// Makes a page whose filter the brokers apply, since they send only the first rows.
+const sortedBy = () => place().parameters.sort?.replace(/^-/, '');
+
+// Makes a page whose filter and order the brokers apply, since they send only the first rows.
 function clientsPage(page, live, draw) {
-    let typing;
+    let typing, heading;
     const filter = filterBox(() => {
         clearTimeout(typing);
         typing = setTimeout(list.refresh, 300);
     });
     const list = live(async () => {
-        const answer = await get(page, { words: filter.value, sort: ORDERS[place().parameters.sort] });
+        let answer, asked;
+        while (!answer || asked !== sortedBy()) {
+            asked = heading = sortedBy();
+            answer = await get(page, { words: filter.value, sort: ORDERS.get(asked) });
+        }
         return [...notices(answer), ...draw(answer, () => list.refresh())];
     });
+    // All tables follow a click on a heading, since one request chooses their rows.
+    list.onclick = () => {
+        if (heading === sortedBy()) return;
+        forgetTables();
+        list.refresh();
+    };
     const tab = (to, text) => element('a', { href: `#${to}`, ariaCurrent: to === page ? 'page' : null }, text);
     const tabs = element('nav', { ariaLabel: 'Clients' }, tab('top', 'Busiest'), tab('connections', 'Connections'));
     return [title('Clients', filter), tabs, list];
@@ -41,6 +57,8 @@ function clientsPage(page, live, draw) {
 
 export const busiest = ({ live }) => clientsPage('top', live, answer => [
     note(`Rates per second on ${covered(answer)}, over the last ${duration(answer.measuredMs)}.`),
+    [answer.clients, answer.users, answer.topics].some(rows => rows.length >= BUSIEST_ROWS) && note(
+        `Each table has only the ${BUSIEST_ROWS} highest by ${ORDERS.has(sortedBy()) ? sortedBy() : 'In plus Out'}.`),
     card('By client', table(answer.clients, 'No requests.', {
         Client: row => row.name || '–',
         User: row => [userName(row.user), ' ', element('div.muted', row.host)],

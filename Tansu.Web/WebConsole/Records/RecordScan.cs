@@ -37,6 +37,10 @@ internal sealed class RecordScan(
 
     private readonly RecordJson _writer = new(json, (int)request.Number("bytes", 0, 128 * 1024, 2048));
     private readonly long _limit = request.Number("limit", 1, 500, 100);
+    private readonly long _sinceMs = request.Number("since", 0, long.MaxValue, fallback: long.MinValue);
+    private readonly long? _untilMs =
+        request.Parameter("until") is null ? null : request.Number("until", 0, long.MaxValue);
+
     private readonly FieldFormat _keyFormat = lookup is null ? FieldFormats.Parse(request, "keyAs") : FieldFormat.Auto;
     private readonly FieldFormat _valueFormat = FieldFormats.Parse(request, "valueAs");
     private readonly TextSearch _search =
@@ -149,6 +153,10 @@ internal sealed class RecordScan(
                 if (!goesOn || reader.Current.Offset < _next)
                 {
                     _passedBytes += reader.Next.Position - before.Position;
+                }
+                else if (reader.Current.TimestampMs < _sinceMs || reader.Current.TimestampMs >= _untilMs)
+                {
+                    _scannedBytes += reader.Next.Position - before.Position;
                 }
                 else if (!TryScan(reader.Current, header.Codec))
                 {

@@ -142,19 +142,6 @@ let private access = [
             Expect.equal (anna.Get(recordsOf "shown") |> column "records" "value") [ "v" ] "records")
 ]
 
-/// Trades a password for a login. Returns the ticket and the cookie.
-let private logIn (broker: FlaggedBroker) (user: string) (password: string) =
-    use client =
-        new HttpClient(new HttpClientHandler(UseCookies = false), Timeout = patience)
-
-    let basic = Convert.ToBase64String(Text.Encoding.UTF8.GetBytes $"{user}:{password}")
-    let session = Api(broker, []).As(user, password).Get "session"
-    client.DefaultRequestHeaders.Add("Authorization", $"Basic {basic}")
-    client.DefaultRequestHeaders.Add("X-Tansu-Token", string session["token"])
-    use response = client.PostAsync($"{urlOf broker}/api/login", null).Result
-    let answer = Text.Json.Nodes.JsonNode.Parse(response.Content.ReadAsStream())
-    string answer["ticket"], (Seq.head (response.Headers.GetValues "Set-Cookie")).Split(';').[0]
-
 let private logins = [
     testCase "a login needs both its halves, cannot prolong itself, and ends with its user"
     <| fun () ->
@@ -201,7 +188,8 @@ let private logins = [
         let request =
             requestWith [ $"X-Tansu-Login: {ticket}"; header.Split(';').[0].Replace("Set-", "") ]
 
-        Expect.equal [ for hours in [ 11.9; 12.0 ] -> (loginAt hours).FindUser request ] [ "a.b é"; null ] "the user"
+        Expect.equal ((loginAt 11.9).Find request).User "a.b é" "the user"
+        Expect.isNull ((loginAt 12.0).Find request) "expired"
 ]
 
 let private tokens = [
@@ -314,7 +302,7 @@ let private limits = [
                 "POST", "login", "", 403
                 "PATCH", "topics?topic=t", "[1]", 400
                 "POST", "records?topic=t", "{", 400
-                "POST", "records?topic=t", String(' ', 66_000), 413
+                "PATCH", "topics?topic=t", String(' ', 66_000), 413
             ] do
             let status, json = api.Send(method, path, body)
             Expect.equal (status, json["errors"].AsArray().Count) (expected, 1) path

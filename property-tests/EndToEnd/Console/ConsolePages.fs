@@ -12,31 +12,51 @@ open Tansu.PropertyTests.EndToEnd.ConsoleRig
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.EndToEnd.RealBroker
 
-/// Plays a scene, and gives each line that it prints to `onLine`.
-let play (scene: string) (onLine: string -> unit) (broker: FlaggedBroker) =
+/// Plays a scene on one broker's console, with the Kafka clients at another. Answers questions after `onLine`.
+let private playAt (clients: FlaggedBroker) (login: string) (scene: string) onLine (broker: FlaggedBroker) =
     List.iter Machine.need [ "kafkajs"; "chromium" ]
 
     let arguments = [
         $"{Machine.repository}/property-tests/browser/visit.js"
         scene
         urlOf broker
-        broker.Process.Bootstrap
+        clients.Process.Bootstrap
     ]
 
-    use node =
-        Process.Start(ProcessStartInfo("node", arguments, RedirectStandardOutput = true, RedirectStandardError = true))
+    let start =
+        ProcessStartInfo("node", arguments, RedirectStandardOutput = true, RedirectStandardError = true)
 
+    start.RedirectStandardInput <- true
+    start.Environment["CONSOLE_LOGIN"] <- login
+    use node = Process.Start start
     let errors = node.StandardError.ReadToEndAsync()
 
     try
         Seq.initInfinite (fun _ -> node.StandardOutput.ReadLineAsync().WaitAsync(patience * 3.0).Result)
         |> Seq.takeWhile (isNull >> not)
-        |> Seq.iter onLine
+        |> Seq.iter (fun line ->
+            onLine line
+
+            if line.EndsWith '?' then
+                node.StandardInput.WriteLine "done")
 
         node.WaitForExit()
         Expect.equal node.ExitCode 0 $"{errors.Result}\n{broker.Process.Log}"
     finally
         node.Kill true
+
+/// Plays a scene, and gives each line that it prints to `onLine`.
+let play (scene: string) (onLine: string -> unit) (broker: FlaggedBroker) = playAt broker "" scene onLine broker
+
+let private onTwoBrokers (scene: string) (onLine: LoginCluster -> string -> unit) () =
+    use cluster = new LoginCluster()
+    playAt cluster.Second "root:sécret" scene (onLine cluster) cluster.First
+
+/// Runs a command that a scene has copied, in a line such as `tansu cat consume t prints a b`.
+let private checkCopiedCommand (line: string) =
+    let parts = line.Split " prints "
+    let ran = (run "." [] (List.ofArray (parts[0].Split ' ').[1..])).Result
+    Expect.equal (ran.output.Trim().Replace('\n', ' ')) parts[1] $"{parts[0]}: {ran.error}"
 
 let private onDirectory (scene: string) () =
     use scratch = new Scratch()
@@ -150,6 +170,20 @@ let tests =
                     server.EndSessions(database).Wait()
 
             play "outage" switchStore broker
+
+        testCase "selects by timestamp and by what is typed, edits without loss, and sorts and compares rightly"
+        <| fun () ->
+            use broker = new FlaggedBroker([ "--group-initial-rebalance-delay-ms"; "0" ])
+            play "selection" checkCopiedCommand broker
+
+        testList "on two brokers with logins" [
+            testCase
+                "keeps an administrator, follows other tabs, and ends a login"
+                (onTwoBrokers "sessions" (fun cluster _ -> cluster.RejectWrites()))
+
+            for scene in [ "tour"; "selection"; "remedies"; "subjects" ] do
+                testCase $"plays the scene {scene}" (onTwoBrokers scene (fun _ -> ignore))
+        ]
 
         testCase "writes the screenshots"
         <| fun () ->

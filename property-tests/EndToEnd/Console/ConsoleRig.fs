@@ -9,6 +9,8 @@ open System.Text.Json.Nodes
 open Expecto
 open Tansu.PropertyTests.EndToEnd.FlagRig
 open Tansu.PropertyTests.EndToEnd.RealBroker
+open Tansu.PropertyTests.Stores
+open Tansu.PropertyTests.Stores.S3Mock
 
 let http = new HttpClient(Timeout = patience)
 
@@ -93,3 +95,59 @@ let withLoginAnd (flags: string list) (test: FlaggedBroker -> unit) =
 
 /// The same without further flags.
 let withLogin (test: FlaggedBroker -> unit) = withLoginAnd [] test
+
+/// Trades a password for a login. Returns the ticket and the cookie.
+let logIn (broker: FlaggedBroker) (user: string) (password: string) =
+    use client =
+        new HttpClient(new HttpClientHandler(UseCookies = false), Timeout = patience)
+
+    let basic = Convert.ToBase64String(Encoding.UTF8.GetBytes $"{user}:{password}")
+    let session = Api(broker, []).As(user, password).Get "session"
+    client.DefaultRequestHeaders.Add("Authorization", $"Basic {basic}")
+    client.DefaultRequestHeaders.Add("X-Tansu-Token", string session["token"])
+    use response = client.PostAsync($"{urlOf broker}/api/login", null).Result
+    let answer = JsonNode.Parse(response.Content.ReadAsStream())
+    string answer["ticket"], (Seq.head (response.Headers.GetValues "Set-Cookie")).Split(';').[0]
+
+/// Two linked brokers on the S3 mock, whose only user is the super user `root`.
+type LoginCluster() =
+    let mock = new S3Mock(ordinary)
+    let brokers = ResizeArray<FlaggedBroker>()
+
+    let start () =
+        let variables = [
+            "STORAGE_ENGINE", "s3://test/x"
+            "LISTENER_URL", "sasl+tcp://127.0.0.1:0"
+            "GROUP_INITIAL_REBALANCE_DELAY_MS", "0"
+            yield! Map.toList (S3Server.environment (mock.Endpoint 0))
+        ]
+
+        brokers.Add(new FlaggedBroker([], firstUser @ variables))
+        Seq.last brokers
+
+    do
+        for broker in [ start (); start () ] do
+            let root = Api(broker, []).As("root", "sécret")
+            soon "both are linked" (fun () -> string (root.Get("overview").["chartedBrokers"]) = "2")
+
+    member _.Mock = mock
+    member _.First = brokers[0]
+    member _.Second = brokers[1]
+
+    /// Starts another broker.
+    member _.Start() = start ()
+
+    member _.RejectWrites() =
+        mock.Rule <-
+            fun request ->
+                if request.method = "PUT" then
+                    Refuse(503, "SlowDown")
+                else
+                    Serve
+
+    interface IDisposable with
+        member _.Dispose() =
+            for broker in brokers do
+                (broker :> IDisposable).Dispose()
+
+            (mock :> IDisposable).Dispose()

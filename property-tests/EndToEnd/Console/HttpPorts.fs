@@ -227,7 +227,7 @@ let tests =
 
             let bodies = [
                 "9\r\n{\"value\":\r\n4\r\n\"v\"}\r\n"
-                "10001\r\n" + String(' ', 0x10001) + "\r\n"
+                "100001\r\n" + String(' ', 0x100001) + "\r\n"
                 "no\r\n"
             ]
 
