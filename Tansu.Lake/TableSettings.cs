@@ -55,11 +55,14 @@ public sealed record TableSettings(string Name, Guid TopicId, TableFormat Format
     /// <summary>The time for which a replaced snapshot stays readable.</summary>
     public TimeSpan History { get; init; } = TimeSpan.FromMinutes(15);
 
-    /// <summary>Whether a new Delta table with upserts gets deletion vectors, and such a table uses them.</summary>
+    /// <summary>Whether a Delta table with upserts uses deletion vectors if it has that feature.</summary>
     public bool UsesDeletionVectors { get; init; }
 
-    /// <summary>Whether <see cref="UsesDeletionVectors"/> also applies to a table that began without them.</summary>
+    /// <summary>Whether a table with <see cref="UsesDeletionVectors"/> gets the feature if it lacks it.</summary>
     public bool AddsDeletionVectors { get; init; }
+
+    /// <summary>The size up to which a commit rewrites the table to give a numeric column a wider type.</summary>
+    public long MaxRewriteBytes { get; init; } = 256 << 20;
 
     /// <summary>The memory for one commit or one round of upkeep. A data file has at most a quarter of it.</summary>
     public long MemoryBytes { get; init; } = 32 << 20;

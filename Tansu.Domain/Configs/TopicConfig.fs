@@ -198,10 +198,11 @@ module TopicConfig =
             define
                 "tansu.lake.deletion.vectors"
                 ConfigType.Boolean
-                "true"
+                "false"
                 null
                 Anything
-                "Whether a new Delta upsert table uses deletion vectors. Without them, upserts rewrite data files."
+                "Whether a Delta upsert table uses deletion vectors instead of rewriting data files. If this is not \
+                 set, a table that has them keeps them."
         |]
         |> Array.map (fun definition -> { definition with IsInternal = true })
 
@@ -559,7 +560,8 @@ module TopicConfig =
 
     let private arePartitionTerms (text: string) =
         let isTerm (term: string) =
-            let column = @"\w{1,128}(\.\w{1,128}){0,15}"
+            let name = @"[^.()/\p{Cc}]{1,128}"
+            let column = name + @"(\." + name + "){0,15}"
             Text.RegularExpressions.Regex.IsMatch(term, $@"^({column}|(hour|day|month|year)\({column}\))\z")
 
         let terms = text.Split(',', StringSplitOptions.TrimEntries)

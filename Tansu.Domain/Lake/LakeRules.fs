@@ -127,10 +127,15 @@ let bytesFrom (offset: int64) (mostBytes: int64) (partition: Partition) =
     else
         count (partition.Chunks.Count - 1) 0L
 
-/// Whether a table may have deletion vectors.
-let usesDeletionVectors (topic: Topic) =
+/// Whether a table gets deletion vectors, which some readers misapply.
+let addsDeletionVectors (topic: Topic) =
     formatOf topic.Configs = "delta"
     && TopicConfig.effective "tansu.lake.deletion.vectors" topic.Configs = "true"
+
+/// Whether a table that has deletion vectors writes further ones.
+let usesDeletionVectors (topic: Topic) =
+    addsDeletionVectors topic
+    || not (topic.Configs.ContainsKey "tansu.lake.deletion.vectors")
 
 /// The node that writes a topic's table: one of the live nodes that have its lake. A table never moves to another lake
 /// by itself, so a broker with a mistyped URL cannot take records from it.

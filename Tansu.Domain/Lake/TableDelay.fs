@@ -58,6 +58,9 @@ module TableDelay =
                 "its last commit wrote "
                 + string files
                 + " files. Choose a tansu.lake.partition.by with fewer values, or raise tansu.lake.commit.ms."
+            | DelayCause.OwnWork when config.LakeFormat = "delta" && config.LakeUpserts ->
+                "its commits are slow. Unless tansu.lake.deletion.vectors is true, each rewrites every file with a \
+                 replaced row. Set that or raise tansu.lake.commit.ms, and check the lake and the broker's CPU."
             | DelayCause.OwnWork ->
                 "its commits are slow because of a large backlog or a slow lake. If the lag does not decrease, check \
                  the lake or give the broker more CPU."

@@ -51,6 +51,7 @@ internal sealed class TableFeed(Func<int, (Partition State, RecordsReader Reader
         using var writer =
             table.StartCommit(schemas is null || before.Count > 0 ? null : await schemas.DescribeAsync());
         writer.HasOnePartition = ends.Length == 1;
+        writer.IsOfKeySubject = key => schemas!.IsOfKeySubject(key);
         var records = new CommittedRecords(partitionOf, maxDecompressedBytes);
         long[] next = [.. Enumerable.Range(0, ends.Length).Select(index => before.GetValueOrDefault(index))];
         var taken = 0L;

@@ -107,8 +107,8 @@ internal sealed class TableJob
         _topic = topic;
         (var isDue, _schedule) = TableScheduleModule.look(NowMs, config, Report, Ends, IsOpen, isOnStandby, _schedule);
 
-        // A promotion forgets the reports, and the table of an empty topic may have lost rows.
-        return isDue || (EndedMs == 0 && !isOnStandby && _epochs.Length > 1);
+        // The table of an empty topic may have rows that a promotion has lost, or those of an earlier topic.
+        return isDue || (EndedMs == 0 && !isOnStandby && (_epochs.Length > 1 || config.LakeUpserts));
     }
 
     /// <summary>Reports that the table is behind, or no longer is. A turn may be under way, and even hang.</summary>
@@ -242,7 +242,8 @@ internal sealed class TableJob
             await (outcome == FeedOutcome.Lost ? Task.CompletedTask : ReportAsync(table, config, keepsProblem: true))
                 .WaitAsync(cancellationToken);
         }
-        else if (TableScheduleModule.isAtRest(config, Report, _schedule) && IsAsReported(table))
+        else if (TableScheduleModule.isAtRest(config, Report, _schedule) && table.RowProblem.Length == 0
+            && (IsAsReported(table) || (table.Status.LastCommit is null && Report.TableCommitMs == 0)))
         {
             return TurnEnd.Done;
         }
@@ -325,7 +326,7 @@ internal sealed class TableJob
             PromotionEpoch = _epochs[^1],
             MemoryBytes = _options.TurnBytes,
             UsesDeletionVectors = LakeRules.usesDeletionVectors(_topic),
-            AddsDeletionVectors = _topic.Configs.ContainsKey("tansu.lake.deletion.vectors"),
+            AddsDeletionVectors = LakeRules.addsDeletionVectors(_topic),
         };
         if (_table is not null && settings == _settings && IsAsReported(_table))
         {

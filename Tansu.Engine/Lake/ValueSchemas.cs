@@ -98,6 +98,10 @@ internal sealed class ValueSchemas
     public async Task<TopicSchemas> DescribeAsync() => new(
         KeySubject is not null, _versions is [.., var newest] ? (await FindAsync(0, newest.SchemaGuid)).Schema : null);
 
+    /// <summary>Whether a key's schema is a version of the topic's key subject.</summary>
+    public bool IsOfKeySubject(Framing key) =>
+        SchemaSearch.uses(key.Id, key.SchemaGuid, KeySubject!, _state).Any(use => use.Item1 == KeySubject);
+
     /// <summary>Gives a record its schemas, or finds the reason why its value has none.</summary>
     /// <param name="record">The record.</param>
     /// <param name="problem">The reason why the record is a dead letter already. Then only its key counts.</param>

@@ -137,7 +137,7 @@ internal sealed class Evolution
         var id = ++_lastId;
 
         // A table cannot be partitioned by a decimal.
-        if (type.IsUnsigned && !_partitionNames.Contains(name, StringComparer.OrdinalIgnoreCase))
+        if (type.IsUnsigned && !_partitionNames.Intersect([name, type.Name], StringComparer.OrdinalIgnoreCase).Any())
         {
             return new(id, name, DataKind.Decimal, []) { Precision = UnsignedDigits };
         }

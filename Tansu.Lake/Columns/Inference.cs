@@ -89,7 +89,7 @@ internal sealed class Inference(JsonColumn root, Func<int, bool> mayChange)
         return [.. fields.Values];
     }
 
-    /// <summary>Makes room for a fraction in a field of longs. No format lets a stored long become a double.</summary>
+    /// <summary>Makes room for a fraction in a field of longs. A stored column gets a further one.</summary>
     private DataType? Wider(JsonColumn[] unfit, JsonElement value, int depth)
     {
         var room = _room;
@@ -108,7 +108,8 @@ internal sealed class Inference(JsonColumn root, Func<int, bool> mayChange)
             return null;
         }
 
-        return _room-- > 0 ? type : null;
+        // The commit usually joins both columns again, so the further one may exceed the limit.
+        return type;
     }
 
     /// <summary>The type of a new column; null for a value that shows none, such as null or an empty array.</summary>

@@ -16,6 +16,9 @@ namespace Tansu.Lake.Delta;
 /// <param name="extension">The extension of checkpoints.</param>
 internal sealed class DeltaActions(TableFolder folder, string below, string extension)
 {
+    /// <summary>The start of the <c>appId</c> of a mark.</summary>
+    public const string MarkPrefix = "tansu.";
+
     /// <summary>The commits after which a checkpoint is due.</summary>
     private const int CheckpointInterval = 10;
 

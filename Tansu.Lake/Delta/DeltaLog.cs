@@ -14,7 +14,6 @@ internal sealed record DeltaPartition(string Key) : TablePartition(Key);
 internal class DeltaLog(TableFolder folder, string below = "_delta_log", string checkpointExtension = "parquet")
     : TableLog(folder)
 {
-    private const string MarkPrefix = "tansu.";
     private const string PartitionProperty = "tansu.partition.by";
     private const string VectorsFeature = "deletionVectors", VectorsProperty = "delta.enableDeletionVectors";
     private const string MarksExpiryProperty = "delta.setTransactionRetentionDuration";
@@ -41,6 +40,8 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
     private Overwrites Overwrites => field ??= new(Folder, Actions);
 
     private string? VectorsSetting => _metadata?["configuration"].TextOrNull(VectorsProperty);
+
+    private bool IsAppendOnly => _metadata?["configuration"].TextOrNull("delta.appendOnly") == "true";
 
     /// <summary>The terms of the partition columns.</summary>
     private PartitionTerm[] Terms { get; set; } = [];
@@ -102,7 +103,9 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
 
     /// <summary>A table that exists gets the feature with one commit, and its first vectors with the next.</summary>
     public override bool CanMarkRows(TableChange change) =>
-        change.UsesVectors && (_metadata is null || (_hasVectors && VectorsSetting == "true"));
+        change.UsesVectors && (_metadata is null ? change.AddsVectors : _hasVectors && VectorsSetting == "true");
+
+    public override bool CanReplace(Column column) => !IsAppendOnly;
 
     public override Task<bool> UndoLostCommitAsync(DateTimeOffset now, CancellationToken token) =>
         Overwrites.UndoAsync(now, Memory, token);
@@ -130,8 +133,7 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
 
     public override async Task<bool> CommitAsync(TableChange change, CancellationToken token)
     {
-        if (change is { Removed.Count: > 0, IsMerge: false }
-            && _metadata?["configuration"].TextOrNull("delta.appendOnly") == "true")
+        if (change is { Removed.Count: > 0, IsMerge: false } && IsAppendOnly)
         {
             throw new LakeException(
                 $"upserts and retention delete rows: unset delta.appendOnly on the table at {Folder.Url}");
@@ -274,9 +276,10 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
     private void Take(JsonObject action)
     {
         _metadata = action["metaData"] ?? _metadata;
-        if (action["txn"] is { } mark && mark.Text("appId").StartsWith(MarkPrefix, StringComparison.Ordinal))
+        if (action["txn"] is { } mark
+            && mark.Text("appId").StartsWith(DeltaActions.MarkPrefix, StringComparison.Ordinal))
         {
-            Marks[mark.Text("appId")[MarkPrefix.Length..]] = mark.Number("version");
+            Marks[mark.Text("appId")[DeltaActions.MarkPrefix.Length..]] = mark.Number("version");
         }
 
         if (action["protocol"] is not { } protocol)
@@ -316,7 +319,7 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
         // Spark's DELETE, UPDATE and MERGE fail after any other new file in the partitions that they read.
         info["isBlindAppend"] = change is { IsUpsert: false, Removed: [], Added: not [] };
         List<JsonObject> actions = [Action("commitInfo", info)];
-        var getsVectors = change.UsesVectors && (_metadata is null || change.AddsVectors)
+        var getsVectors = change is { UsesVectors: true, AddsVectors: true }
             && (VectorsSetting is null || (VectorsSetting == "true" && !_hasVectors));
         if (_metadata is null || getsVectors)
         {
@@ -349,7 +352,8 @@ internal class DeltaLog(TableFolder folder, string below = "_delta_log", string 
             actions.Add(Action("metaData", metadata));
         }
 
-        actions.AddRange(change.Marks.Select(mark => DeltaActions.Transaction(MarkPrefix + mark.Key, mark.Value)));
+        actions.AddRange(
+            change.Marks.Select(mark => DeltaActions.Transaction(DeltaActions.MarkPrefix + mark.Key, mark.Value)));
         return actions;
     }
 

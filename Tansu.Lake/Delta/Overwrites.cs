@@ -53,7 +53,7 @@ internal sealed class Overwrites(TableFolder folder, DeltaActions actions)
         for (var later = version + 1; later <= actions.Versions.Head; later++)
         {
             var commit = await actions.ReadCommitAsync(later, token);
-            if (IsOwn(commit))
+            if (IsOwn(commit) && !commit.Any(ReplacesColumns))
             {
                 foreach (var mark in commit.Select(action => action["txn"]).OfType<JsonNode>())
                 {
@@ -80,6 +80,10 @@ internal sealed class Overwrites(TableFolder folder, DeltaActions actions)
 
     private static bool IsOwn(IEnumerable<JsonObject> commit) =>
         (commit.FirstOrDefault()?["commitInfo"]).TextOrNull("engineInfo") == Engine;
+
+    /// <summary>The earlier files no longer match the schema after such a commit.</summary>
+    private static bool ReplacesColumns(JsonObject action) =>
+        action["txn"].TextOrNull("appId") == DeltaActions.MarkPrefix + TableLog.ReplacedColumnsMark;
 
     private static UInt128 NameOf(JsonObject action) => SipHash.Of(DeltaActions.SubjectOf(action)!);
 

@@ -73,6 +73,8 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
             && FinestFirst.Take(Array.IndexOf(FinestFirst, term.Transform)).Contains(other.Transform));
     }
 
+    public override bool CanReplace(Column column) => !_metadata!.DependsOn(column.Id);
+
     public override string NewPath(TablePartition partition) =>
         "data/" + TableFolder.FileName(Epoch, TableFolder.NewId(), "parquet");
 
@@ -131,7 +133,8 @@ internal sealed class IcebergLog(TableFolder folder, IIcebergHome home) : TableL
         var (metadata, id) = (_metadata!, TableFolder.NewId());
         var (requirements, nowMs) = (metadata.Requirements(), TimeOfNext(change.Time));
         var kinds = IcebergSchema.KindsOf(change.Columns);
-        var isWidened = IcebergSchema.KindsOf(metadata.Columns).Any(old => kinds[old.Key] != old.Value);
+        var isWidened = IcebergSchema.KindsOf(metadata.Columns)
+            .Any(old => kinds.GetValueOrDefault(old.Key, old.Value) != old.Value);
         metadata.SetColumns(change.Columns);
         var fields = PartitionTerm.Bind(change.PartitionBy, change.Columns);
         if (home is IcebergFiles { Location: null })

@@ -65,6 +65,12 @@ internal sealed class IcebergMetadata(JsonObject root)
         }
     }
 
+    /// <summary>Whether a spec, a sort order or another branch may need a column. Branches share the schema.</summary>
+    public bool DependsOn(int columnId) =>
+        root.Items("partition-specs").Concat(root.Items("sort-orders")).SelectMany(list => list.Items("fields"))
+            .Any(field => field.NumberOrNull("source-id") == columnId)
+        || root.Members("refs").Any(one => one.Key != "main" && one.Value.TextOrNull("type") == "branch");
+
     /// <summary>Replaces the spec of a table that is not stored yet. Some engines refuse a table with two.</summary>
     public void SetFirstSpec(PartitionField[] fields)
     {

@@ -90,8 +90,9 @@ internal sealed class DataFileReader
         }
     }
 
-    /// <summary>Copies the rows without a mark.</summary>
-    public async Task CopyAsync(TableColumns columns, DataFileWriter writer, CancellationToken token)
+    /// <summary>Copies the rows without a mark. A conversion may give them other columns.</summary>
+    public async Task CopyAsync(
+        TableColumns columns, DataFileWriter writer, CancellationToken token, Func<Rows, Rows>? convert = null)
     {
         if (Deleted.Count == Deleted.Capacity)
         {
@@ -111,16 +112,17 @@ internal sealed class DataFileReader
                 }
             }
 
-            await writer.CopyAsync(rows, kept.ToArray(), token);
+            await writer.CopyAsync(convert?.Invoke(rows) ?? rows, kept.ToArray(), token);
         }
     }
 
     /// <summary>Adds new files with the rows that have no mark.</summary>
-    public async Task RewriteAsync(TableChange change, Uploads uploads, CancellationToken token)
+    public async Task RewriteAsync(
+        TableChange change, Uploads uploads, CancellationToken token, Func<Rows, Rows>? convert = null)
     {
         await _log.Memory.EnterAsync(token);
         using var writer = new DataFileWriter(uploads, File.Partition, change.Added);
-        await CopyAsync(change.Columns, writer, token);
+        await CopyAsync(change.Columns, writer, token, convert);
         await writer.FinishAsync(token);
         _log.Memory.Exit();
     }

@@ -12,6 +12,12 @@ internal sealed class OffsetMarks(TableSettings settings)
     /// <summary>The mark with the leader epoch of the last promotion that the topic's rows agree with.</summary>
     public string EpochMark { get; } = $"promotion.{settings.TopicId:N}";
 
+    /// <summary>The ids of the topics from which a table has records.</summary>
+    public static IEnumerable<Guid> TopicsOf(Dictionary<string, long> marks) => marks.Keys
+        .Where(name => name.StartsWith("offset.", StringComparison.Ordinal))
+        .Select(static name => Guid.ParseExact(name.Split('.')[1], "N"))
+        .Distinct();
+
     /// <summary>The offset at which each partition goes on. A partition without a mark is left out.</summary>
     public Dictionary<int, long> Read(Dictionary<string, long> marks)
     {

@@ -7,7 +7,7 @@ namespace Tansu.Lake.Tables;
 
 /// <summary>A term of a table's partitioning.</summary>
 /// <param name="Transform">Iceberg's name for the function: identity, hour, day, month or year.</param>
-/// <param name="Source">The column's name, with dots between the names of structs.</param>
+/// <param name="Source">The name of the column or its field, with dots between the names of structs.</param>
 internal sealed record PartitionTerm(string Transform, string Source)
 {
     public const string Identity = "identity";
@@ -135,11 +135,15 @@ internal sealed record PartitionTerm(string Transform, string Source)
 
     private static long FloorOf(long value, long unit) => (value / unit) - (value % unit < 0 ? 1 : 0);
 
-    private static Column? Find(IReadOnlyList<Column> columns, string name) =>
-        columns.FirstOrDefault(column => column.Name == name)
-        ?? (name.Split('.', 2) is [var head, var rest] && Find(columns, head) is { Kind: DataKind.Struct } outer
-            ? Find(outer.Parts, rest)
-            : null);
+    /// <summary>Each step of a path is a column's name, or else its field's name, which may contain dots.</summary>
+    private static Column? Find(IReadOnlyList<Column> columns, string path) => columns
+        .Select(column => (Column: column, column.Name))
+        .Concat(columns.Select(column => (Column: column, Name: ColumnNames.OriginOf(column).Field)))
+        .Select(one => one.Name == path ? one.Column
+            : one.Column.Kind == DataKind.Struct && path.StartsWith(one.Name + ".", StringComparison.Ordinal)
+                ? Find(one.Column.Parts, path[(one.Name.Length + 1)..])
+                : null)
+        .FirstOrDefault(column => column is not null);
 
     private IEnumerable<string> Choices(IReadOnlyList<Column> columns) => columns.SelectMany(column =>
         column.Kind == DataKind.Struct ? Choices(column.Parts).Select(inner => $"{column.Name}.{inner}")

@@ -19,7 +19,8 @@ internal static class RowDeletion
             }
 
             // Marks spare the copy of a large file, until readers would skip a quarter of its rows.
-            if (!log.CanMarkRows(change) || file.Bytes < uploads.Limits.MarkedBytes || deleted.Count >= file.Rows / 4)
+            if (!log.CanMarkRows(change) || change.WillRewrite(file)
+                || file.Bytes < uploads.Limits.MarkedBytes || deleted.Count >= file.Rows / 4)
             {
                 change.Remove(file);
                 copied.AddRange(deleted.Count < deleted.Capacity ? [(file, deleted)] : []);

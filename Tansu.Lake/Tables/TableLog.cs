@@ -9,6 +9,9 @@ namespace Tansu.Lake.Tables;
 /// <remarks>After a lost race or an exception, the object is out of date and must be dropped.</remarks>
 internal abstract class TableLog(TableFolder folder)
 {
+    /// <summary>The mark with the epoch of the last commit that gave a stored column an incompatible type.</summary>
+    public const string ReplacedColumnsMark = "replaced-columns";
+
     /// <summary>The most files that are remembered.</summary>
     private const int MaxKnownFiles = 512;
 
@@ -69,6 +72,9 @@ internal abstract class TableLog(TableFolder folder)
 
     /// <summary>Whether a commit may delete rows without rewriting their files.</summary>
     public virtual bool CanMarkRows(TableChange change) => true;
+
+    /// <summary>Whether a commit may rewrite all files, and give a stored column another type and id.</summary>
+    public abstract bool CanReplace(Column column);
 
     /// <summary>The path that a new file has until its commit.</summary>
     public virtual string StagedPath(string path) => path;
@@ -171,7 +177,7 @@ internal sealed record DataFile(string Path, long Rows, long Bytes, TablePartiti
 /// <param name="partitionBy">The table's partitioning.</param>
 internal sealed class TableChange(TableColumns columns, string partitionBy)
 {
-    public TableColumns Columns => columns;
+    public TableColumns Columns { get; set; } = columns;
 
     public string PartitionBy => partitionBy;
 
@@ -188,6 +194,9 @@ internal sealed class TableChange(TableColumns columns, string partitionBy)
 
     /// <summary>Whether a commit that may use them also gives the feature to a table that began without it.</summary>
     public bool AddsVectors { get; init; }
+
+    /// <summary>Chooses the files that the commit rewrites in the end, and whose rows it must not mark.</summary>
+    public Predicate<DataFile> WillRewrite { get; set; } = static _ => false;
 
     public List<DataFile> Added { get; } = [];
 

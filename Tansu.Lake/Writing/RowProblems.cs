@@ -13,6 +13,8 @@ public static class RowProblems
     private const string UnfitRemedy = " Then correct or delete them at the source. If they outgrew a decimal column, "
         + "snapshot the source into a new topic and table.";
 
+    private const string Rebuild = "Move the table's folder aside to rebuild the table from the topic.";
+
     /// <summary>The most split fields that a problem lists. The metadata log stores its text.</summary>
     private const int MaxListedFields = 3;
 
@@ -49,7 +51,8 @@ public static class RowProblems
 
     internal static string Of(TableLog log, TableSettings settings, DateTimeOffset now)
     {
-        List<string> problems = [.. PrimaryKeys.ProblemsOf(log), .. StaleKeys.ProblemsOf(log)];
+        List<string> problems =
+            [.. PrimaryKeys.ProblemsOf(log), .. KeyTypes.ProblemsOf(log), .. StaleKeys.ProblemsOf(log)];
         var dead = log.Marks.GetValueOrDefault(DeadLetters.CountMark);
         var isOnlyDead = log.Status.Rows == 0 && log.Marks.GetValueOrDefault(OnlyDeadMark) != 0;
         if (dead > 0 && ((isOnlyDead && problems.Count == 0) || IsRecent(DeadTimeMark)))
@@ -66,26 +69,42 @@ public static class RowProblems
                 + (settings.IsUpsert ? UnfitRemedy : ""));
         }
 
-        if (settings.ReadsChanges && log.Status.Rows > 0 && SplitFieldsOf(log.Columns!.All, "") is [_, ..] split)
+        if (EarlierTopics.AreMixed(log, settings))
         {
-            problems.Add("values are split between columns because their type changed at the source, and the format "
-                + $"cannot convert a column (count: {split.Count}; {string.Join("; ", split.Take(MaxListedFields))}). "
-                + "Query them with coalesce. To merge them, snapshot the source into a new topic and table.");
+            problems.Add($"some rows may be from an earlier topic with this name. {Rebuild}");
         }
 
+        problems.AddRange(log is { Status.Rows: > 0, Columns: { } columns } ? OfColumns(columns, settings) : []);
         return problems.Count == 0 ? "" : Opening + string.Join(" Also, ", problems);
 
         bool IsRecent(string mark) => log.Marks.GetValueOrDefault(mark) is > 0 and var timeMs
             && now.ToUnixTimeMilliseconds() - timeMs < ReportedMs;
     }
 
-    /// <summary>Describes each field that has several columns, at any depth.</summary>
-    private static List<string> SplitFieldsOf(IReadOnlyList<Column> columns, string path) =>
-    [
-        .. columns.Where(column => path.Length > 0 || !ColumnNames.IsReserved(column.Name))
-            .GroupBy(column => ColumnNames.OriginOf(column).Field)
-            .SelectMany(same => same.ToArray() is [var first, .., var last]
-                ? [$"{path}{first.Name} is null in the rows that have {path}{last.Name}"]
-                : SplitFieldsOf(same.First().Parts, $"{path}{same.First().Name}.")),
-    ];
+    /// <summary>The problems that a table's columns show.</summary>
+    private static IEnumerable<string> OfColumns(TableColumns columns, TableSettings settings)
+    {
+        if (SplitField.AllOf(columns) is [var first, ..] split)
+        {
+            var listed = string.Join("; ", split.Take(MaxListedFields).Select(field => field.Describe()));
+            var remedy = settings.ReadsChanges ? "To merge them, snapshot the source into a new topic and table."
+                : first.Columns[^1].Name == "value_binary" ? $"To merge them, set tansu.lake.schema=none. {Rebuild}"
+                : $"{Rebuild} If the split returns, produce the records with one type to a new topic.";
+            yield return "values are split between columns because their type changed "
+                + $"(count: {split.Count}; {listed}). Query them with coalesce. {remedy}";
+        }
+
+        if (settings.Infers && HasOnlyUnparsed(columns))
+        {
+            yield return "no record was split into columns, and the values that are not JSON objects are in "
+                + $"kafka_unparsed. Produce JSON objects, or register a schema for the values. {Rebuild}";
+        }
+    }
+
+    /// <summary>Rows from before inference was set may have a column <c>value</c>.</summary>
+    private static bool HasOnlyUnparsed(TableColumns columns) =>
+        columns.All.Any(column => column.Name == InferredValues.Unparsed)
+        && columns.All.All(column => ColumnNames.IsReserved(column.Name)
+            || (column is { Name: "value" or "value_binary", Parts: [] }
+                && !columns.All.Any(other => other.Name == InferredValues.Rest)));
 }

@@ -86,8 +86,10 @@ public sealed class Table
         RestCatalog? catalog,
         CancellationToken cancellationToken)
     {
+        var log = await OpenLogAsync(new(files, settings.Name), settings.Format, catalog, cancellationToken);
+        EarlierTopics.RequireOwnRows(log, settings);
         return new(
-            await OpenLogAsync(new(files, settings.Name), settings.Format, catalog, cancellationToken),
+            log,
             settings,
             clock,
             token => OpenLogAsync(new(files, DeadLettersOf(settings.Name)), settings.Format, catalog, token));
@@ -205,6 +207,7 @@ public sealed class Table
                 }
 
                 change.Time = _clock.GetUtcNow();
+                EarlierTopics.Mark(_log, _settings, change);
                 RowProblems.Mark(_log, change, _settings.ReadsChanges, hasKeylessChanges);
                 Rhythm.NoteCommit(change.Added.Count);
                 return (!_settings.IsUpsert || await AreSettingsCurrentAsync(token))

@@ -29,9 +29,12 @@ public sealed class TableSample(TableSettings settings, TopicSchemas? schemas)
 
     /// <summary>The name and the type of each column at the top.</summary>
     public IEnumerable<(string Name, string Type)> Columns =>
-        All.Columns.All.Select(column => (column.Name, TypeOf(column)));
+        Joined.Columns.All.Select(column => (column.Name, TypeOf(column)));
 
     private Rows All => _translator.Rows.Rows;
+
+    private JoinedColumns Joined => new(
+        All.Columns, JoinedColumns.FieldsOf(All.Columns, 0).Where(one => JoinedColumns.IsExact(one, All)), 0);
 
     /// <summary>Adds a record, with the reason why it is a dead letter or null.</summary>
     public void Add(KafkaRecord record, string? problem)
@@ -61,7 +64,7 @@ public sealed class TableSample(TableSettings settings, TopicSchemas? schemas)
         var first = new Rows(All.Columns);
         first.Append(All, [.. _current.Values.Order().Take(count)]);
         var bytes = 0L;
-        return [.. new JsonRows(first, isForPeople: true).Texts()
+        return [.. new JsonRows(Joined.Convert(first), isForPeople: true).Texts()
             .TakeWhile(row => (bytes += row.Length) - row.Length < MaxShownBytes)
             .Select(row => JsonElement.Parse(row.Span))];
     }
@@ -69,7 +72,8 @@ public sealed class TableSample(TableSettings settings, TopicSchemas? schemas)
     /// <summary>The first dead letters, the counts of incomplete rows, and why the table could not begin.</summary>
     public string[] Problems()
     {
-        List<string> problems = [.. _reasons];
+        List<string> problems = [.. _reasons, .. SplitField.AllOf(Joined.Columns).Take(MaxReasons)
+            .Select(field => $"a field has several types: {field.Describe()}")];
         if (_translator.Rows.UnparsedRows is > 0 and var unparsed)
         {
             problems.Add($"{unparsed} of {Records} records cannot be split into columns, and are in kafka_unparsed");

@@ -1,6 +1,7 @@
 using Tansu.Lake.Changes;
 using Tansu.Lake.Columns;
 using Tansu.Lake.Tables;
+using Tansu.Schemas;
 
 namespace Tansu.Lake.Writing;
 
@@ -75,6 +76,13 @@ public sealed class TableWriter : IDisposable
 
     /// <summary>Whether the topic has only one partition, which saves work.</summary>
     public bool HasOnePartition { get => _changes.HasOnePartition; set => _changes.HasOnePartition = value; }
+
+    /// <inheritdoc cref="KeyTypes.IsOfKeySubject"/>
+    public Func<Framing, bool> IsOfKeySubject
+    {
+        get => _translator.KeyTypes.IsOfKeySubject;
+        set => _translator.KeyTypes.IsOfKeySubject = value;
+    }
 
     /// <summary>Whether a record's key is the first with Connect's envelope, without adding the record.</summary>
     /// <remarks>Such a key sets <see cref="IsAcrossPartitions"/>.</remarks>
@@ -321,6 +329,12 @@ public sealed class TableWriter : IDisposable
             AddsVectors = _settings.AddsDeletionVectors,
         };
         change.Added.AddRange(_files);
+        var join = new ColumnJoin(_uploads, change, _settings.MaxRewriteBytes);
+        if (IsAcrossPartitions && !_settings.ReadsChanges)
+        {
+            await _translator.KeyTypes.StoreAsync(change, token);
+        }
+
         await _changes.ApplyAsync(change, token);
         await (_deadLetters?.StageAsync(_log, change, token) ?? Task.CompletedTask);
         _log.Memory.Exit();
@@ -334,6 +348,7 @@ public sealed class TableWriter : IDisposable
         await _changes.Stale.StoreAsync(change, token);
         await _changes.Revived.StoreAsync(change, token);
         await _uploads.FinishAsync();
+        await join.ApplyAsync(token);
         if (_rows.UnfitConnectRows is > 0 and var unfit)
         {
             change.Marks[UnfitRows.CountMark] = _log.Marks.GetValueOrDefault(UnfitRows.CountMark) + unfit;

@@ -1,3 +1,4 @@
+using Tansu.Lake.Changes;
 using Tansu.Lake.Columns;
 using Tansu.Lake.Tables;
 using Tansu.Schemas;
@@ -61,6 +62,7 @@ internal sealed class Translator
             }
         }
 
+        KeyTypes = new(log, _keys);
         Hasher = new(_keys, IsByFields) { OpensEnvelopes = _marks.GetValueOrDefault(EnvelopesMark) != 0 };
         Rows = new(log?.Columns ?? TableColumns.Initial, dialect, settings.ValuesAreBytes)
         {
@@ -75,6 +77,8 @@ internal sealed class Translator
     public RecordRows Rows { get; }
 
     public KeyHasher Hasher { get; }
+
+    public KeyTypes KeyTypes { get; }
 
     /// <summary>Whether a key has one row in the whole topic, and not one in each partition.</summary>
     public bool IsAcrossPartitions => IsByFields || Hasher.OpensEnvelopes;
@@ -159,6 +163,7 @@ internal sealed class Translator
 
     private byte[]? FieldsOf(in KafkaRecord record) => record switch
     {
+        { FramedKey: { } key } when !_settings.ReadsChanges => KeyTypes.TextOf(key),
         { FramedKey: { } key } => _keys.Of(key.Schema, key.Framing),
         { Key: { } key } when _settings.ReadsChanges => _keys.OfJson(key),
         _ => null,

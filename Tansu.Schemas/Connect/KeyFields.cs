@@ -76,8 +76,9 @@ public sealed class KeyFields
             }
 
             using var document = text.Length <= MaxBytes ? PlainJson.Parse(text) : null;
-            NamesHash = document?.RootElement is { ValueKind: JsonValueKind.Object } root
-                && root.GetPropertyCount() == FieldsOf(schema)?.Count ? HashNames(root) : 0;
+            NamesHash = document?.RootElement is not { ValueKind: JsonValueKind.Object } root ? 0
+                : schema.Format == "PROTOBUF" ? KeyShape.Of(schema, key).FieldsHash
+                : root.GetPropertyCount() == FieldsOf(schema)?.Count ? HashNames(root) : 0;
             return document is null
                 ? null
                 : Encoding.UTF8.GetBytes(

@@ -10,6 +10,8 @@ namespace Tansu.Tool.Operations;
 /// <summary>Runs `tansu lake status`.</summary>
 internal sealed class LakeStatusCommand(OperationClient operations, CommandOutput output, bool failsOnProblem = false)
 {
+    private const string VectorsNote = "  # If the table has deletion vectors, use Spark or Trino instead.";
+
     /// <summary>Shows the tables of these topics, or all. Their problems are failures only on request.</summary>
     /// <exception cref="KafkaClientException">The broker does not know tables.</exception>
     public async Task RunAsync(string[] topics, CancellationToken cancellationToken)
@@ -79,12 +81,11 @@ internal sealed class LakeStatusCommand(OperationClient operations, CommandOutpu
         {
             "iceberg" =>
                 ["from pyiceberg.table import StaticTable", $"StaticTable.from_metadata({location}).scan().to_arrow()"],
-            "delta" when table.Mode != "append" =>
+            "delta" =>
             [
-                "# In PySpark, since delta-rs cannot read deletion vectors.",
-                $"spark.read.format(\"delta\").load({location}).show()",
+                "from deltalake import DeltaTable" + (table.Mode == "append" ? "" : VectorsNote),
+                $"DeltaTable({location}).to_pyarrow_table()",
             ],
-            "delta" => ["from deltalake import DeltaTable", $"DeltaTable({location}).to_pyarrow_table()"],
             _ => ["from pyarrow.dataset import dataset", $"dataset({location}).to_table()"],
         };
     }

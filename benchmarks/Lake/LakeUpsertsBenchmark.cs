@@ -45,6 +45,7 @@ internal static class LakeUpsertsBenchmark
             {
                 IsUpsert = true,
                 UsesDeletionVectors = true,
+                AddsDeletionVectors = true,
                 MemoryBytes = 16 << 20,
             };
             var table = await Table.OpenAsync(files, settings, TimeProvider.System, null, default);

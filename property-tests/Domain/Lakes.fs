@@ -176,6 +176,7 @@ let tests =
                 Expect.stringContains (reason (withTable []) (set "tansu.lake.partition.by" terms)) "Specify none" terms
 
             Expect.isOk (TopicConfig.validate "tansu.lake.partition.by" "to.country, month(order.at)") "two terms"
+            Expect.isOk (TopicConfig.validate "tansu.lake.partition.by" "day(@timestamp),user-agent.os name") "fields"
 
         testCase "compacted topics have upserts, unless the format or the mode says otherwise"
         <| fun () ->

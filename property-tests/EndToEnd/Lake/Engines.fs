@@ -361,7 +361,7 @@ let private trino (scratch: Scratch) broker (url: string) =
             fun () -> takeTurns trino deltaBroker mode configs register
 
         fun () ->
-            create deltaBroker "vectors" "tansu.lake=delta tansu.lake.mode=upsert"
+            create deltaBroker "vectors" "tansu.lake=delta tansu.lake.mode=upsert tansu.lake.deletion.vectors=true"
             let records = largeRecords [ 1..20_000 ]
             let changes = [ for key in 1..100..20_000 -> string key, null ]
             feed deltaBroker "vectors" records

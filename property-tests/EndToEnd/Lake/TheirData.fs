@@ -86,9 +86,9 @@ let private inferredAndPartitioned () =
             "{'n':2.5,'city':7,'place':{'city':'Oslo'},'at':'2030-01-01T01:00:00+01:00'}"
         ]
 
-    expectRows bootstrap lake [ "city"; "place.city" ] "n,n_double,city,place,at,kafka_rest" [
-        for city in cities -> $"1|null|{city}|{city}|null|null"
-        yield """null|2.5|null|Oslo|2030-01-01 00:00:00.000000|{"/city":7}"""
+    expectRows bootstrap lake [ "city"; "place.city" ] "n,city,place,at,kafka_rest" [
+        for city in cities -> $"1.0|{city}|{city}|null|null"
+        yield """2.5|null|Oslo|2030-01-01 00:00:00.000000|{"/city":7}"""
     ]
 
 /// The files have more rows than a batch of delta-rs, and the tables have a stored index of keys.
@@ -101,7 +101,7 @@ let private largeAndReturning () =
     let tool = Lakes.tool bootstrap
     let all, moved, deleted = [ 1..10_000 ], [ 1..97..10_000 ], [ 2..97..10_000 ]
 
-    let kinds = [ "large", ""; "rewritten", " --config tansu.lake.deletion.vectors=false" ]
+    let kinds = [ "large", " --config tansu.lake.deletion.vectors=true"; "rewritten", "" ]
 
     for (name, more), (format, _, _) in List.allPairs kinds formats do
         let topic = $"{name}-{format}"
@@ -128,6 +128,7 @@ let private largeAndReturning () =
 
     expectRows bootstrap lake (List.map fst kinds) "id" (List.map string (List.except deleted all))
     Expect.isNonEmpty (Directory.GetFiles($"{lake}/large-delta", "deletion_vector_*")) "the deletion vectors"
+    Expect.isEmpty (Directory.GetFiles($"{lake}/rewritten-delta", "deletion_vector_*")) "the default"
 
 let private preview () =
     use broker = new FlaggedBroker([])

@@ -76,6 +76,7 @@ type Feed(kind, ?readsChanges: bool) =
             Infers = true,
             ReadsChanges = defaultArg readsChanges true,
             UsesDeletionVectors = plain.UsesDeletionVectors,
+            AddsDeletionVectors = plain.AddsDeletionVectors,
             MemoryBytes = plain.MemoryBytes
         )
 

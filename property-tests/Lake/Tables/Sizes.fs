@@ -22,6 +22,7 @@ let private settingsWith kind isUpsert usesVectors (kibibytes: int64) =
         usual.Format,
         IsUpsert = isUpsert,
         UsesDeletionVectors = usesVectors,
+        AddsDeletionVectors = usesVectors,
         MemoryBytes = kibibytes * 1024L
     )
 

@@ -126,8 +126,9 @@ let tests =
                     decimalOf 10 2, decimalOf 50 2, "1", "^$"
                     decimalOf 10 2, decimalOf 12 4, "1", split + "decimal.*coalesce.*new topic"
                     decimalOf 10 2, decimalOf 50 40, "1", split + "string"
-                    "'int32'", "'double'", "1", split + "double"
-                    structOf [ "a", "'int32'" ], structOf [ "a", "'double'" ], "{'a':1}", "v.a is null.*v.a_double"
+                    "'int32'", "'double'", "1", "^$"
+                    "'int64'", "'double'", "9007199254740993", split + "double"
+                    structOf [ "a", "'int32'" ], structOf [ "a", decimalOf 9 2 ], "{'a':1}", "v.a is null.*v.a_decimal"
                 ] do
                 let feed = Feed kind
 

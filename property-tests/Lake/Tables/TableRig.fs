@@ -46,6 +46,7 @@ let settingsOf kind isUpsert =
         format,
         IsUpsert = isUpsert,
         UsesDeletionVectors = (kind = Delta),
+        AddsDeletionVectors = (kind = Delta),
         MemoryBytes = 128L * 1024L
     )
 

@@ -8,6 +8,8 @@ let tests =
         ExactlyOnce.tests
         Keeping.tests
         Sizes.tests
+        OneColumn.tests
+        RowIdentity.tests
         Changes.tests
         Formats.tests
         Skipping.tests

@@ -66,9 +66,10 @@ let play (program: Program) =
         use real = program.Start([ "--memory-limit"; "192MiB" ] @ lakeFlags program.Home)
         use client = new DistantBroker(real.Bootstrap)
         let ports = { Bootstrap = real.Bootstrap; RegistryPort = 0 }
+        let configs = [ "tansu.lake.schema=infer"; "tansu.lake.deletion.vectors=true" ]
 
         for format in formats do
-            do! createTable real format (format, "cdc") [ "tansu.lake.schema=infer" ]
+            do! createTable real format (format, "cdc") configs
 
         do! apply ports 0 (insertWide 100 0 :: List.map (insert 100) [ 1..19 ]) 20L
         do! apply ports 0 (List.map (delete 300) (1 :: [ 1000..4100 ])) 19L

@@ -129,6 +129,18 @@ let private upserting (scene: Scene) =
     scene.Do $"topic restore keys --at {moment} --execute"
     Expect.equal (scene.Column("keys", "delta", "value")) [ "1"; "2" ] "the values of the moment"
 
+    scene.Do "topic delete keys"
+    scene.Create("keys", "delta", " --config tansu.lake.mode=upsert")
+
+    until "the table of the re-created topic stops, even without a record" (fun () ->
+        (tell scene.Broker "lake status keys --json").Contains "earlier topic")
+
+    let first =
+        File.ReadAllText $"{scene.Lake}/keys/_delta_log/00000000000000000000.json"
+
+    Expect.isFalse (first.Contains "deletionVectors") "the feature is not the default"
+    Expect.equal (scene.Column("keys", "delta", "value")) [ "1"; "2" ] "the old rows stay"
+
 let tests =
     testList "topics with tables come back" [
         testCase "each record stays one row" (fun () ->
