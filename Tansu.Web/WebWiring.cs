@@ -3,10 +3,12 @@ using Tansu.Broker.Handlers;
 using Tansu.Broker.Network;
 using Tansu.Broker.Operations;
 using Tansu.Broker.Requests;
+using Tansu.Broker.Runtime;
 using Tansu.CommandLine;
 using Tansu.Lake.Storage;
 using Tansu.Web.Charts;
 using Tansu.Web.Http;
+using Tansu.Web.Producing;
 using Tansu.Web.SchemaApi;
 using Tansu.Web.Surveys;
 using Tansu.Web.Tables;
@@ -60,8 +62,10 @@ internal static class WebWiring
     {
         var (cluster, settings, clock) = (broker.Cluster, broker.Settings, broker.TimeProvider);
         var token = ConsoleToken.Of(settings.Options, broker.Log, clock);
+        var logouts = new ConsoleLogouts(cluster.LogStoreBlobs, cluster.Peers, cluster.IsReadOnly, broker.ExpiryClock);
+        logouts.Start();
         var access = new ConsoleAccess(
-            cluster, settings, broker.Authorizer, broker.Logins, token, broker.Log, broker.ExpiryClock);
+            cluster, settings, broker.Authorizer, broker.Logins, token, logouts, broker.Log, broker.ExpiryClock);
         access.WarnIfTokenIsUseless();
 
         var maxBytes = (int)Math.Clamp(heapBytes / 128, MiB, 16 * MiB);
@@ -107,6 +111,20 @@ internal static class WebWiring
                 UsageOf(broker, "schema-registry"))
             : null;
     }
+
+    /// <summary>Creates the way from the HTTP listener to the Produce handler.</summary>
+    public static HttpProducer ProducerOf(BrokerCore broker, ApiTable apis, RequestBudget budget) => new(
+        broker.Cluster,
+        broker.Settings,
+        broker.Topics,
+        broker.Authorizer,
+        broker.Quotas,
+        BrokerWiring.DispatcherOf(broker, apis),
+        budget)
+    {
+        Logins = broker.Logins,
+        Clock = broker.TimeProvider,
+    };
 
     /// <summary>Creates the schema registry's API, which has no state of its own.</summary>
     public static RegistryApi RegistryApiOf(BrokerCore broker) =>

@@ -58,6 +58,7 @@ let tests =
         Readers.tests
         TheirData.tests
         Tier.ci ConsoleApi.tests
+        Tier.ci ConsoleLogouts.tests
         Tier.ci ConsoleGroups.tests
         Tier.ci ConsolePlans.tests
         HttpPorts.tests
@@ -93,6 +94,9 @@ let tests =
         UnwellBroker.tests
         Tier.ci ClosedPorts.tests
         FlyLifeCycle.tests
+        Tier.ci Posts.tests
+        JobQueue.heavy PostsOnS3.tests
+        PostsOnFly.tests
         Compacting.tests
         Compacting.highlyCompressed
         JobQueue.heavy Soak.tests
