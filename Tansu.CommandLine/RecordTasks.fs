@@ -25,6 +25,16 @@ type ProduceTask = {
     NullValue: string | null
     /// Whether each line is a JSON object with the key, the value and so on.
     IsJson: bool
+    /// Whether the input is JSON in any layout, whose array elements or objects are the values.
+    AreJsonValues: bool
+    /// Whether the input is CSV with a heading, whose rows become JSON objects.
+    IsCsv: bool
+    /// The column or JSON field that is the key; null for none.
+    KeyField: string | null
+    /// The character between the cells of CSV; null to take that of the heading.
+    CsvSeparator: string | null
+    /// The point or comma before the fraction of a number in CSV; null to reject numbers that depend on it.
+    DecimalMark: string | null
     /// The subject whose latest schema encodes the JSON of keys; null to write keys as they are.
     KeySubject: string | null
     /// The same for values.

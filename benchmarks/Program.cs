@@ -8,6 +8,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["limits"] = LimitsBenchmark.RunAsync,
     ["load"] = LoadBenchmark.RunAsync,
     ["disk"] = DiskBenchmark.RunAsync,
+    ["files"] = FilesBenchmark.RunAsync,
     ["fleet"] = FleetBenchmark.RunAsync,
     ["readme"] = ReadmeBenchmark.RunAsync,
     ["slow-links"] = SlowLinksBenchmark.RunAsync,

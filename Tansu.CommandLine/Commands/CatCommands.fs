@@ -33,8 +33,22 @@ let private inputFormat =
     Kind.make "format" (fun text ->
         match text with
         | "text"
-        | "json" -> Ok text
-        | _ -> Error "text or json. For keys, use --key-separator")
+        | "json"
+        | "csv" -> Ok text
+        | _ -> Error "text, json or csv. For keys, use --key-separator")
+
+let private cellSeparator =
+    Kind.make "character" (fun text ->
+        match unescape text with
+        | one when Regex.IsMatch(one, @"^[	 !$-~]\z") -> Ok one
+        | _ -> Error @"	 or one ASCII character, other than a quote or #")
+
+let private pointOrComma =
+    Kind.make "mark" (fun text ->
+        match text with
+        | "."
+        | "," -> Ok text
+        | _ -> Error "a point or a comma")
 
 let private lineRange: Kind<LineRange> =
     Kind.make "numbers" (fun text ->
@@ -51,7 +65,7 @@ let private lineRange: Kind<LineRange> =
 let private json = jsonFor "The same as --format json."
 
 let private produce =
-    command "cat produce" "Produce a record for each line of standard input, or one for a whole file." {
+    command "cat produce" "Produce a record for each line, CSV row or JSON value of standard input, or one for a file." {
         let! topics = topic "The topic. The broker creates it if auto.create.topics.enable is true."
         and! separator =
             flag "--key-separator" "text"
@@ -69,12 +83,27 @@ let private produce =
         and! partitioner = partitioner [ "kcat" ]
         and! nullValue =
             flag "--null-value" "text"
-            <| "A key or value equal to this text is sent as null. A null value is a tombstone in a compacted topic."
+            <| "A key, value or CSV cell equal to this text is null. A null value is a tombstone in a compacted topic."
         and! format =
             defaulted "--format" inputFormat "text"
-            <| "text or json. With json, each line is an object with key or keyBase64, value or valueBase64, headers, \
-                partition and timestamp, as 'cat consume' or 'kcat -J' prints it."
+            <| "text, json or csv. With json, each line is an object with key or keyBase64, value or valueBase64, \
+                headers, partition and timestamp, as 'cat consume' or 'kcat -J' prints it."
         and! json = json
+        and! jsonValues =
+            switch "--json-values"
+            <| "Read a JSON array, or objects in any layout, and produce each element or object as a value."
+        and! csv =
+            switch "--csv"
+            <| "Read CSV with a heading, and produce each row as a JSON object. Cells stay text, unless \
+                --value-subject gives their types."
+        and! keyField = flag "--key-field" "name" "The column of --csv, or the field of --json-values, that is the key."
+        and! csvSeparator =
+            typed "--csv-separator" cellSeparator
+            <| "The character between cells; \\t means a tab. [default: the heading's comma, semicolon, tab or |]"
+        and! decimalMark =
+            typed "--decimal-mark" pointOrComma
+            <| "The decimal mark in CSV, . or , for columns that a schema makes numbers. [default: a number that can \
+                be read in two ways, such as 1,234, is rejected]"
         and! valueSubject =
             flag "--value-subject" "subject"
             <| "Each value is JSON, and is serialized with the latest schema of this subject, such as orders-value."
@@ -89,7 +118,7 @@ let private produce =
         and! lines =
             typed "--only-lines" lineRange
             <| "Produce only these lines of the input, such as 3,7-9,120-. A failed run prints the lines to retry in \
-                this form."
+                this form. With --json-values, the numbers count values."
         and! compression = compression
         and! acks = acks
         and! batchBytes = batchBytes
@@ -98,6 +127,25 @@ let private produce =
             flag "--transactional-id" "name"
             <| "Produce all records in one transaction, which is committed only if all were written."
         let isJson = format.Value = "json" || json.IsGiven
+        let isCsv = format.Value = "csv" || csv.IsGiven
+        let hasFields = isCsv || jsonValues.IsGiven
+
+        if hasFields && (isJson || separator.IsGiven || file.IsGiven) then
+            refuse
+                "--csv and --json-values cannot be combined with --json, --key-separator or --whole-file. For keys, \
+                 use --key-field, and for the cells of CSV, --csv-separator"
+
+        if isCsv && jsonValues.IsGiven then
+            refuse "--csv and --json-values are mutually exclusive"
+
+        if keyField.IsGiven && not hasFields then
+            refuse "--key-field needs --csv or --json-values"
+
+        if (csvSeparator.IsGiven || decimalMark.IsGiven) && not isCsv then
+            refuse "--csv-separator and --decimal-mark need --csv"
+
+        if decimalMark.IsGiven && not (valueSubject.IsGiven || keySubject.IsGiven) then
+            refuse "--decimal-mark needs --value-subject or --key-subject, since cells stay text without a schema"
 
         if file.One = Some "" then
             refuse "--whole-file needs a path, or - for standard input"
@@ -112,6 +160,8 @@ let private produce =
             refuse "--key, --key-separator and --null-value apply only to text input"
 
         exclusive key separator
+        exclusive key keyField
+        exclusive jsonValues nullValue
         exclusive partition partitioner
 
         if keepPartitions.IsGiven && not isJson then
@@ -136,6 +186,11 @@ let private produce =
                 Headers = headers.All
                 NullValue = orNull nullValue
                 IsJson = isJson
+                AreJsonValues = jsonValues.IsGiven
+                IsCsv = isCsv
+                KeyField = orNull keyField
+                CsvSeparator = orNull csvSeparator
+                DecimalMark = orNull decimalMark
                 KeySubject = orNull keySubject
                 ValueSubject = orNull valueSubject
                 IsRaw = raw.IsGiven
@@ -153,6 +208,10 @@ let private produce =
                 TransactionalId = orNull transactionalId
             }
     }
+    |> examples [
+        "tansu cat produce customers --csv --key-field id < customers.csv"
+        "tansu cat produce orders --json-values --value-subject orders-value < orders.json"
+    ]
 
 let private position =
     Kind.make "position" (fun text ->

@@ -29,6 +29,9 @@ internal sealed class AvroWriter
     /// <summary>The defaults around the current value. Other Avro writers never take their bytes for text.</summary>
     private int _defaults;
 
+    /// <summary>Whether a number such as 1200.0 is no integer, since another branch of a union may take it.</summary>
+    private bool _needsPlainIntegers;
+
     public static byte[] Write(AvroType type, JsonElement value)
     {
         try
@@ -63,6 +66,9 @@ internal sealed class AvroWriter
             (AvroKind.Boolean, JsonValueKind.True) => Raw([1]),
             (AvroKind.Int, JsonValueKind.Number) when value.TryGetInt32(out var number) => Number(number),
             (AvroKind.Long, JsonValueKind.Number) when value.TryGetInt64(out var number) => Number(number),
+            (AvroKind.Int or AvroKind.Long, JsonValueKind.Number)
+                when !_needsPlainIntegers && Written.Unscaled(value.GetRawText(), 0) is { } whole
+                    && whole.GetBitLength() < (type.Kind == AvroKind.Int ? 32 : 64) => Number((long)whole),
             (AvroKind.Float, JsonValueKind.Number) when value.TryGetSingle(out var real) && float.IsFinite(real) =>
                 Real(type, value, real),
             (AvroKind.Double, JsonValueKind.Number) when value.TryGetDouble(out var real) && double.IsFinite(real) =>
@@ -152,8 +158,27 @@ internal sealed class AvroWriter
         return count == 0 || Number(0);
     }
 
-    /// <summary>Takes a bare value, or an object that names its branch. The decoded form comes first.</summary>
+    /// <summary>Prefers a branch that takes the numbers as they are written, such as a double for 1200.0.</summary>
     private bool Union(AvroType union, JsonElement value, int depth)
+    {
+        if (!union.IsPlainUnion && !_needsPlainIntegers)
+        {
+            _needsPlainIntegers = true;
+            var fits = Branch(union, value, depth);
+            _needsPlainIntegers = false;
+            if (fits)
+            {
+                return true;
+            }
+
+            _path = null;
+        }
+
+        return Branch(union, value, depth);
+    }
+
+    /// <summary>Takes a bare value, or an object that names its branch. The decoded form comes first.</summary>
+    private bool Branch(AvroType union, JsonElement value, int depth)
     {
         var tries = Enumerable.Range(0, union.Parts.Length).Select(branch => (Branch: branch, Value: value));
         var isNamed = false;

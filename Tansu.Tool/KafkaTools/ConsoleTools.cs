@@ -32,6 +32,7 @@ internal static class ConsoleTools
         var task = ((ClientTask.ProduceRecords)use.task).Item;
         var producer = new ProduceCommand(connected, task, context.Input, context.Errors)
         {
+            IsKafkaTool = true,
             Prompt = context.IsTerminal ? () => context.Output.Write(">"u8) : null,
         };
         return await producer.RunAsync(context.Stop) ? 0 : 1;

@@ -29,7 +29,7 @@ internal static class CatCommand
     /// <param name="input">The records to write.</param>
     /// <param name="output">Gets the records that were read.</param>
     /// <param name="errors">Gets failures, and the number of written records.</param>
-    /// <param name="cancellationToken">Stops the command, which fails only `cat get`.</param>
+    /// <param name="cancellationToken">Stops the command, which fails all but `cat consume`.</param>
     /// <returns>The exit code: 0 for success, 1 if anything failed.</returns>
     public static async Task<int> RunAsync(
         ClientSettings settings,
@@ -92,7 +92,7 @@ internal static class CatCommand
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
-            return task.IsGetKey ? 1 : 0;
+            return task.IsConsumeRecords ? 0 : 1;
         }
         catch (IOException closed) when (SystemErrors.IsBrokenPipe(closed))
         {

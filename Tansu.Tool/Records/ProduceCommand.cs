@@ -9,7 +9,7 @@ using static Tansu.Tool.Terminal.ValueText;
 
 namespace Tansu.Tool.Records;
 
-/// <summary>Runs `tansu cat produce`, which writes a record for each line, or one for a file.</summary>
+/// <summary>Runs `tansu cat produce`, which writes a record for each line, row or value, or one file.</summary>
 internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Stream input, TextWriter errors)
 {
     /// <summary>The longest line or file.</summary>
@@ -20,7 +20,12 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     private readonly ConcurrentQueue<ProducerBatch> _free = [];
     private readonly Dictionary<int, ProducerBatch> _open = [];
     private readonly CompressionCodec _codec = Codecs.Named(task.Compression);
-    private readonly LineReport _report = new(task.Lines, errors) { FileName = WholeFile.NameOf(task) };
+    private readonly LineReport _report = new(task.Lines, errors)
+    {
+        FileName = WholeFile.NameOf(task),
+        ProgressInterval = task.IsCsv || task.AreJsonValues ? TimeSpan.FromSeconds(2) : null,
+    };
+
     private long _oldestOpen;
     private TopicLimits _limits = TopicLimits.Unknown;
     private KeyPartitioner? _partitioner;
@@ -34,6 +39,9 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
 
     /// <summary>The `partitioner` in the client's properties, which counts as it does for kcat.</summary>
     public string? ConfiguredPartitioner { get; init; }
+
+    /// <summary>Whether any lines are records, and a stop is the regular end, as in Kafka's console producer.</summary>
+    public bool IsKafkaTool { get; init; }
 
     /// <summary>Called before each read of the input, which is one line at a terminal.</summary>
     public Action? Prompt { get; init; }
@@ -111,8 +119,13 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
             return await EndTransactionAsync(producer, isWritten && isWhole);
         }
 
-        await errors.WriteLineAsync($"{RecordCount(producer.Written)} written{(isWritten && !isWhole ? $", stopped before line {_report.Line}" : "")}");
-        if (!isWritten)
+        var stop = isWritten && !isWhole ? $", stopped before {_report.Place}" : "";
+        await errors.WriteLineAsync($"{RecordCount(producer.Written)} written{stop}");
+        isWritten &= isWhole || IsKafkaTool;
+
+        // The user has to fix such an input, which may change its line numbers.
+        var isUnreadable = _report.IsStopped && producer.Written == 0 && failure is null;
+        if (!isWritten && !isUnreadable)
         {
             _open.Values.ToList().ForEach(_report.GiveUp);
             _report.Summarize(isWhole);
@@ -156,57 +169,68 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     // Returns false if it was stopped before the end.
     private async Task<bool> SendLinesAsync(RecordProducer producer, CancellationToken cancellationToken)
     {
-        var lines = new LineReader(input, task.IsRaw, _report.Note, MaxRecordBytes);
-        var parser = new RecordLines(task, _report.Note, Encoders.Keys, Encoders.Values);
+        var source = OpenSource();
         var record = new ParsedRecord();
-        while (true)
+        try
         {
-            while (lines.TryNext(out var line))
+            do
             {
-                try
+                while (source.TryNext())
                 {
-                    if (_report.IsWanted && parser.Read(line, record))
+                    try
                     {
-                        await AppendAsync(producer, record);
+                        if (_report.IsWanted && source.Read(record))
+                        {
+                            await AppendAsync(producer, record);
+                        }
                     }
+                    catch (FormatException mistake)
+                    {
+                        _report.Refuse(mistake.Message);
+                    }
+
+                    _report.Advance();
                 }
-                catch (FormatException mistake)
+
+                if (source.IsAtEnd)
                 {
-                    _report.Refuse(mistake.Message);
-                }
-
-                _report.Advance();
-            }
-
-            if (lines.IsAtEnd)
-            {
-                return true;
-            }
-
-            try
-            {
-                if (cancellationToken.IsCancellationRequested || !await FillAsync(producer, lines, cancellationToken))
-                {
-                    return false;
+                    return true;
                 }
             }
-            catch (Exception mistake) when (mistake is InvalidDataException or IOException)
-            {
-                _report.Refuse(mistake.Message);
-                return false;
-            }
-            catch (OperationCanceledException)
-            {
-                return false;
-            }
+            while (!cancellationToken.IsCancellationRequested && await FillAsync(producer, source, cancellationToken));
         }
+        catch (Exception mistake) when (mistake is InvalidDataException or IOException)
+        {
+            _report.Stop(mistake.Message);
+        }
+        catch (OperationCanceledException)
+        {
+            // The caller reports the stop.
+        }
+
+        return false;
+    }
+
+    private IRecordSource OpenSource()
+    {
+        var parser = new RecordLines(task, _report.Note, Encoders.Keys, Encoders.Values);
+        if (task.IsCsv)
+        {
+            return new CsvSource(input, task, parser, _report);
+        }
+
+        var lines = new LineReader(input, task.IsRaw, _report.Note, MaxRecordBytes);
+        return task.AreJsonValues
+            ? new JsonValueSource(lines, parser, _report, task.KeyField)
+            : new LineSource(lines, parser, checksStart: !task.IsRaw && !IsKafkaTool);
     }
 
     // Sends the open batches when no more input comes for a while, or when they have waited long enough.
-    private async Task<bool> FillAsync(RecordProducer producer, LineReader lines, CancellationToken cancellationToken)
+    private async Task<bool> FillAsync(
+        RecordProducer producer, IRecordSource source, CancellationToken cancellationToken)
     {
         Prompt?.Invoke();
-        var coming = lines.FillAsync(cancellationToken).AsTask();
+        var coming = source.FillAsync(cancellationToken).AsTask();
         if (!coming.IsCompleted)
         {
             if (_open.Count > 0)
@@ -262,7 +286,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         batch ??= Open(partition);
         var timestampMs = TimestampOf(record);
         batch.Writer.Append(timestampMs, record.Key, record.Value, CollectionsMarshal.AsSpan(record.Headers));
-        batch.Lines.Add(_report.Line);
+        _report.AddTo(batch);
         if (batch.Writer.TotalBytes >= BatchBytes && !RefuseIfTooLarge(batch))
         {
             await SendAsync(producer, batch);
@@ -364,6 +388,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
     {
         await producer.SendAsync(batch, CancellationToken.None);
         _open.Remove(batch.Partition);
+        _report.ShowProgress(producer.Written);
         // Records without keys fill a batch of one partition, then one of the next.
         _inTurn = (_inTurn + 1) % producer.PartitionCount;
     }

@@ -5,6 +5,7 @@ using Tansu.Codec.Records;
 using Tansu.CommandLine;
 using Tansu.Schemas;
 using Tansu.Schemas.Formats;
+using Tansu.Schemas.Values;
 using Tansu.Tool.Connecting;
 
 namespace Tansu.Tool.Schemas;
@@ -20,6 +21,12 @@ internal sealed class RecordEncoder(string subject, int? id, Schema schema, bool
 
     /// <summary>The reason why an equal key may be stored with other bytes; null if none is known.</summary>
     public string? Ambiguity { get; private init; }
+
+    /// <summary>The schema's format: AVRO, JSON or PROTOBUF.</summary>
+    public string Format => schema.Format;
+
+    /// <summary>The type of the data; null if the schema has none that Tansu can read.</summary>
+    public DataType? Type => field ??= FindType();
 
     /// <summary>Returns the <see cref="Ambiguity"/> of a subject's keys, by its latest version.</summary>
     public static string? AmbiguityOf(string subject, int version, string format) =>
@@ -99,4 +106,17 @@ internal sealed class RecordEncoder(string subject, int? id, Schema schema, bool
     /// <summary>Removes headers that name a schema, since consumers prefer those to the id in the payload.</summary>
     public void RemoveHeaders(List<RecordHeader> headers) =>
         headers.RemoveAll(header => header.Key.Span.SequenceEqual(Framing.HeaderKey(isKey)));
+
+    private DataType? FindType()
+    {
+        try
+        {
+            return SchemaFormats.WalkerOf(schema, SchemaFormats.KeyOf(schema, default, isFramed: false)).Type;
+        }
+        catch (SchemaException)
+        {
+            // Encoding reports the reason.
+            return null;
+        }
+    }
 }

@@ -15,6 +15,7 @@ let tests =
         RecordText.tests
         Fields.tests
         SavedText.tests
+        FileForms.tests
         Properties.tests
         OperationForms.tests
         SavedProfiles.tests
@@ -46,6 +47,7 @@ let tests =
             LargeLists.tests
             Unused.tests
             Cats.tests
+            FileLoads.tests
             Tier.all Resends.tests
             HarmlessResends.tests
             KeyPlaces.tests

@@ -26,10 +26,22 @@ internal sealed class LineReader(Stream input, bool isRaw, Action<string> onNoti
     private int _start;
     private int _searched;
     private int _end;
-    private bool _hasEnded;
 
     /// <summary>Whether the stream has ended and all of its lines have been taken.</summary>
     public bool IsAtEnd { get; private set; }
+
+    /// <summary>Whether the stream has ended, so that <see cref="Unread"/> is all that is left.</summary>
+    public bool HasEnded { get; private set; }
+
+    /// <summary>The bytes in the buffer that have not been taken.</summary>
+    public ReadOnlySpan<byte> Unread => _buffer.AsSpan(_start, _end - _start);
+
+    /// <summary>Takes bytes regardless of lines.</summary>
+    public void Skip(int bytes)
+    {
+        _start += bytes;
+        _searched = _start;
+    }
 
     /// <summary>Takes the next complete line in the buffer.</summary>
     /// <returns>False at the end, or if more of the stream has to be read first.</returns>
@@ -47,7 +59,7 @@ internal sealed class LineReader(Stream input, bool isRaw, Action<string> onNoti
 
         _searched = _end;
         line = _buffer.AsMemory(_start, _end - _start);
-        if (!_hasEnded)
+        if (!HasEnded)
         {
             return false;
         }
@@ -90,7 +102,7 @@ internal sealed class LineReader(Stream input, bool isRaw, Action<string> onNoti
         {
             var read = await _input.ReadAsync(_buffer.AsMemory(_end), cancellationToken);
             _end += read;
-            _hasEnded = read == 0;
+            HasEnded = read == 0;
         }
         catch (DecoderFallbackException invalid)
         {
@@ -118,7 +130,7 @@ internal sealed class LineReader(Stream input, bool isRaw, Action<string> onNoti
         {
             rest.CopyTo(_buffer);
             _end = (int)rest.Length;
-            _hasEnded = start.IsCompleted;
+            HasEnded = start.IsCompleted;
             return input;
         }
 

@@ -1,9 +1,12 @@
+using System.Diagnostics;
 using Tansu.Client;
 using Tansu.CommandLine;
+using static Tansu.Tool.Terminal.ValueText;
 
 namespace Tansu.Tool.Records;
 
 /// <summary>Keeps account of the lines of `tansu cat produce`, and tells the user which were not written.</summary>
+/// <remarks>With `--json-values`, each value counts as a line, since all values may stand in one.</remarks>
 internal sealed class LineReport
 {
     private const int MaxReportedMistakes = 10;
@@ -14,6 +17,7 @@ internal sealed class LineReport
     private readonly LineSet _unwritten = new();
     private readonly LineSet _inDoubt = new();
     private long _mistakes;
+    private long _progressAt = Stopwatch.GetTimestamp();
 
     /// <summary>Starts before the first line.</summary>
     /// <param name="wanted">The lines to write.</param>
@@ -32,17 +36,32 @@ internal sealed class LineReport
     /// <summary>The number of the current line. Each wanted line before it is in a batch, blank or refused.</summary>
     public long Line { get; private set; } = 1;
 
+    /// <summary>The number of lines of the current record. A row of CSV may have several.</summary>
+    public int LineCount { get; set; } = 1;
+
+    /// <summary>The line of the input at which the current JSON value stands; null for other formats.</summary>
+    public long? ValueLine { get; set; }
+
+    /// <summary>The minimum time between two reports of the progress; null for no reports.</summary>
+    public TimeSpan? ProgressInterval { get; init; }
+
+    /// <summary>Whether a mistake has made the rest of the input unreadable.</summary>
+    public bool IsStopped { get; private set; }
+
+    /// <summary>The current position, for messages.</summary>
+    public string Place => FileName ?? (ValueLine is { } line ? $"value {Line} (line {line})" : $"line {Line}");
+
     /// <summary>Whether the current line is to be written.</summary>
     public bool IsWanted => _wanted.TryPeek(out var range) && range.First <= Line;
 
     /// <summary>Whether a line was refused.</summary>
-    public bool HasMistakes => _mistakes > 0;
+    public bool HasMistakes => _mistakes > 0 || IsStopped;
 
     /// <summary>Goes on to the next line.</summary>
     public void Advance()
     {
-        Line++;
-        if (_wanted.TryPeek(out var range) && range.Last < Line)
+        Line += LineCount;
+        while (_wanted.TryPeek(out var range) && range.Last < Line)
         {
             _wanted.Dequeue();
         }
@@ -61,10 +80,36 @@ internal sealed class LineReport
     /// <summary>Tells why the current line is not written.</summary>
     public void Refuse(string mistake)
     {
-        _unwritten.Add(Line);
+        _unwritten.Add(new LineRange(Line, Line + LineCount - 1));
         if (++_mistakes <= MaxReportedMistakes)
         {
-            _errors.WriteLine($"tansu: {FileName ?? $"line {Line}"}: {mistake}");
+            _errors.WriteLine($"tansu: {Place}: {mistake}");
+        }
+    }
+
+    /// <summary>Tells why the input cannot be read from the current line on.</summary>
+    public void Stop(string mistake)
+    {
+        IsStopped = true;
+        _errors.WriteLine($"tansu: {Place}: {mistake}");
+    }
+
+    /// <summary>Notes the lines of the current record in its batch.</summary>
+    public void AddTo(ProducerBatch batch)
+    {
+        for (var line = Line; line < Line + LineCount; line++)
+        {
+            batch.Lines.Add(line);
+        }
+    }
+
+    /// <summary>Tells the number of acknowledged records and the position, if a report is due.</summary>
+    public void ShowProgress(long written)
+    {
+        if (Stopwatch.GetElapsedTime(_progressAt) >= ProgressInterval)
+        {
+            _progressAt = Stopwatch.GetTimestamp();
+            _errors.WriteLine($"progress: at {Place}, with {RecordCount(written)} acknowledged");
         }
     }
 

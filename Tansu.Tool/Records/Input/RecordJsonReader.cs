@@ -39,8 +39,8 @@ internal sealed class RecordJsonReader(RecordTimes times)
         try
         {
             var reader = new Utf8JsonReader(line.Span);
-            Require(reader.Read() && reader.TokenType == JsonTokenType.StartObject, "expected one object per line (jq "
-                + "-c '.[]' splits an array)");
+            Require(reader.Read() && reader.TokenType == JsonTokenType.StartObject, "expected one object per line "
+                + "(--json-values reads an array of values)");
             while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
             {
                 ReadProperty(ref reader, line, record);

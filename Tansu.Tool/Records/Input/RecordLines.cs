@@ -10,12 +10,9 @@ namespace Tansu.Tool.Records;
 internal sealed class RecordLines
 {
     private readonly byte[]? _separator;
-    private readonly byte[]? _key;
     private readonly byte[]? _null;
     private readonly RecordHeader[] _headers;
     private readonly RecordJsonReader? _json;
-    private readonly RecordEncoder? _keys;
-    private readonly RecordEncoder? _values;
     private readonly bool _isRaw;
     private readonly Action<string> _onNotice;
 
@@ -27,11 +24,14 @@ internal sealed class RecordLines
     public RecordLines(
         ProduceTask task, Action<string> onNotice, RecordEncoder? keys = null, RecordEncoder? values = null)
     {
-        (_keys, _values) = (keys, values);
+        Keys = keys;
+        Values = values;
         _isRaw = task.IsRaw;
         _onNotice = onNotice;
         _separator = BytesOf(task.KeySeparator);
-        _key = BytesOf(task.Key);
+
+        // A null array would convert to empty bytes instead of null.
+        Key = BytesOf(task.Key) is { } key ? key : default(ReadOnlyMemory<byte>?);
         _null = BytesOf(task.NullValue);
         _headers = Array.ConvertAll(
             task.Headers, header => new RecordHeader(Encoding.UTF8.GetBytes(header.Name), Encoding.UTF8.GetBytes(header.Value)));
@@ -44,6 +44,15 @@ internal sealed class RecordLines
         }
     }
 
+    /// <summary>The key that the flags give to every record; null for none.</summary>
+    public ReadOnlyMemory<byte>? Key { get; }
+
+    /// <summary>Encodes keys; null if they have no subject.</summary>
+    public RecordEncoder? Keys { get; }
+
+    /// <summary>Encodes values; null if they have no subject.</summary>
+    public RecordEncoder? Values { get; }
+
     private static ReadOnlySpan<byte> Blanks => " \t"u8;
 
     /// <summary>Reads a line.</summary>
@@ -54,7 +63,7 @@ internal sealed class RecordLines
     public bool Read(ReadOnlyMemory<byte> line, ParsedRecord record)
     {
         line = _isRaw ? line : line.TrimEnd((byte)'\r');
-        var isJson = _json is not null || (_values is not null && _null is not []);
+        var isJson = _json is not null || (Values is not null && _null is not []);
         if (isJson ? line.Span.TrimStart(Blanks).IsEmpty : line.IsEmpty && _separator is not null && !_isRaw)
         {
             return false;
@@ -73,29 +82,28 @@ internal sealed class RecordLines
 
         Begin(record);
         _json.Read(line, record);
-        if (!_json.HasValue)
-        {
-            _onNotice("objects without a value are tombstones, which delete their key in a compacted topic; write "
-                + "\"value\":null if that is intended");
-        }
-
-        return true;
+        return _json.HasValue ? true : throw new FormatException("the object has no value: write \"value\":null for "
+            + "a tombstone, or use --json-values to produce each object as a value");
     }
 
     /// <summary>Reads a line or a whole file as a value, after its key if there is a separator.</summary>
-    /// <exception cref="FormatException">The key or the value does not match its schema.</exception>
+    /// <exception cref="FormatException">The separator is missing, or a part does not match its schema.</exception>
     public void ReadValue(ReadOnlyMemory<byte> line, ParsedRecord record)
     {
-        Begin(record);
+        var key = _separator is null ? Key : TakeKey(ref line);
+        Encode(key, OrNull(line), record);
+    }
 
-        // A null array would convert to empty bytes instead of null.
-        record.Key = _key is null ? default(ReadOnlyMemory<byte>?) : _key;
-        record.Value = OrNull(_separator is null ? line : TakeKey(line, record));
-        record.Key = _keys is null ? record.Key : _keys.Encode(record.Key);
-        record.KeyAmbiguity = _keys?.Ambiguity;
-        record.Value = _values is null ? record.Value : _values.Encode(record.Value);
-        _keys?.RemoveHeaders(record.Headers);
-        _values?.RemoveHeaders(record.Headers);
+    /// <summary>Makes a record with the headers of the flags, and encodes the parts that have a subject.</summary>
+    /// <exception cref="FormatException">The key or the value does not match its schema.</exception>
+    public void Encode(ReadOnlyMemory<byte>? key, ReadOnlyMemory<byte>? value, ParsedRecord record)
+    {
+        Begin(record);
+        record.Key = Keys is null ? key : Keys.Encode(key);
+        record.KeyAmbiguity = Keys?.Ambiguity;
+        record.Value = Values is null ? value : Values.Encode(value);
+        Keys?.RemoveHeaders(record.Headers);
+        Values?.RemoveHeaders(record.Headers);
     }
 
     private void Begin(ParsedRecord record)
@@ -114,7 +122,7 @@ internal sealed class RecordLines
         const string kept = "; the bytes are written unchanged";
         if (!Utf8.IsValid(line))
         {
-            _onNotice(_json is null && _values is null ? latin1 + kept : throw new FormatException(latin1));
+            _onNotice(_json is null && Values is null ? latin1 + kept : throw new FormatException(latin1));
         }
         else if (line.Contains((byte)0))
         {
@@ -132,22 +140,27 @@ internal sealed class RecordLines
         {
             _onNotice("empty lines are written as records with an empty value (grep . removes them)");
         }
+        else if (line.StartsWith("[{\""u8) && _json is null && Values is null)
+        {
+            _onNotice("a line with a JSON array is one record; --json-values produces a record for each element");
+        }
     }
 
-    // Returns the rest of the line.
-    private ReadOnlyMemory<byte> TakeKey(ReadOnlyMemory<byte> line, ParsedRecord record)
+    // Leaves the rest of the line.
+    private ReadOnlyMemory<byte>? TakeKey(ref ReadOnlyMemory<byte> line)
     {
         var isRun = !_isRaw && _separator is [(byte)' '];
         line = isRun ? line.TrimStart(Blanks) : line;
         var at = isRun ? line.Span.IndexOfAny(Blanks) : line.Span.IndexOf(_separator);
         if (at < 0)
         {
-            _onNotice("lines without the --key-separator are written without a key");
-            return line;
+            throw new FormatException("the line has no key separator: specify the input's own with --key-separator, "
+                + "or read a table with --csv --key-field COLUMN");
         }
 
-        record.Key = OrNull(line[..at]);
-        return isRun ? line[at..].TrimStart(Blanks) : line[(at + _separator!.Length)..];
+        var key = OrNull(line[..at]);
+        line = isRun ? line[at..].TrimStart(Blanks) : line[(at + _separator!.Length)..];
+        return key;
     }
 
     private ReadOnlyMemory<byte>? OrNull(ReadOnlyMemory<byte> bytes) =>

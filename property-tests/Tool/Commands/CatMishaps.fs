@@ -61,10 +61,10 @@ let private rerunning (broker: RealBroker) =
 
         // The broker refuses a record without a key, which stops the command.
         do! create broker "keyed" [ "--config"; "cleanup.policy=compact" ]
-        let produce = "produce keyed --key-separator : --batch-bytes 1"
+        let produce = "produce keyed --key-separator : --null-value - --batch-bytes 1"
         let lines = List.init 50 (fun number -> $"{number}:{number}")
-        do! expect produce (List.updateAt 0 "0" lines) 1 [ "--only-lines 1-\n" ]
-        do! expect produce (List.updateAt 9 "9" lines) 1 [ "9 records written"; "--only-lines 10-\n" ]
+        do! expect produce (List.updateAt 0 "-:0" lines) 1 [ "--only-lines 1-\n" ]
+        do! expect produce (List.updateAt 9 "-:9" lines) 1 [ "9 records written"; "--only-lines 10-\n" ]
         do! expect $"{produce} --only-lines 10-" lines 0 [ "41 records written" ]
         let! read = consume broker.Bootstrap "keyed" []
         Expect.equal read (List.init 50 string) "each once"
@@ -94,7 +94,7 @@ let private inDoubt () =
         port.Value <- broker.Port
 
         do!
-            expect broker.Bootstrap "produce t --acks 1 --json" [ "x"; "{}" ] 1 [
+            expect broker.Bootstrap "produce t --acks 1 --json" [ "x"; """{"value":1}""" ] 1 [
                 "check the topic for them: 2\n"
                 "--only-lines 1\n"
             ]

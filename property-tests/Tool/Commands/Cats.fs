@@ -46,7 +46,7 @@ let private withoutNotes (error: string) =
     RegularExpressions.Regex.Replace(error, "(?m)^note: .*\n", "")
 
 /// Runs `tansu cat` with these streams, until it ends or is stopped.
-let private catWith (stop: CancellationToken) (input: Stream) (output: Stream) bootstrap arguments =
+let catWith (stop: CancellationToken) (input: Stream) (output: Stream) bootstrap arguments =
     task {
         match parseIn [ "BOOTSTRAP_SERVER", bootstrap ] ("cat" :: arguments) with
         | UseCluster(settings, asked) ->

@@ -158,6 +158,11 @@ let private producing: ProduceTask = {
     Headers = [||]
     NullValue = null
     IsJson = false
+    AreJsonValues = false
+    IsCsv = false
+    KeyField = null
+    CsvSeparator = null
+    DecimalMark = null
     KeySubject = null
     ValueSubject = null
     IsRaw = false
@@ -317,7 +322,8 @@ let private reading =
                 text record.Key, text record.Value
 
             Expect.equal (parse "k\tv\tw") (Some "k", Some "v\tw") "key and value"
-            Expect.equal (parse "v") (None, Some "v") "no key"
+            Expect.throwsT<FormatException> (fun () -> parse "v" |> ignore) "no separator"
+            Expect.equal (parse "-\tv") (None, Some "v") "no key"
             Expect.equal (parse "k\t-") (Some "k", None) "a tombstone"
             Expect.equal (parse "\t") (Some "", Some "") "empty"
     ]
@@ -405,6 +411,10 @@ let private parsing =
         [ "cat"; "produce"; "a"; "-t"; "b" ], "only one topic"
         [ "cat"; "produce"; "t"; "--keep-partitions" ], "--json"
         [ "cat"; "produce"; "t"; "--only-lines"; "5-3" ], "--only-lines"
+        [ "cat"; "produce"; "t"; "--csv"; "-K"; ";" ], "--csv-separator"
+        [ "cat"; "produce"; "t"; "--csv"; "--csv-separator"; "#" ], "--csv-separator"
+        [ "cat"; "produce"; "t"; "--csv"; "--decimal-mark"; "," ], "--value-subject"
+        [ "cat"; "produce"; "t"; "--key-field"; "id" ], "--json-values"
         [ "cat"; "consume"; "t"; "--from"; "end"; "--from-beginning" ], "--from-beginning"
         [ "cat"; "consume"; "t"; "--from"; "soon" ], "--from"
         [ "cat"; "consume"; "t"; "--group"; "g"; "--partition"; "0" ], "--group"

@@ -85,7 +85,7 @@ let private doubtful = [
     "Latin-1 in JSON", [ "--json" ], Encoding.Latin1.GetBytes """{"value":["ä"]}""", [], "Latin-1"
     "an empty line", [], "a\n\n"B, [ "a"B; [||] ], "empty lines"
     "a carriage return alone", [], "a\rb"B, [ "a\rb"B ], "does not end a line"
-    "another separator", [ "--key-separator"; @"\t" ], "a  b"B, [ "a  b"B ], "without a key"
+    "another separator", [ "--key-separator"; @"\t" ], "a  b"B, [], "no key separator"
     "UTF-16 without a mark", [], "a\000b\000"B, [ "a\000b\000"B ], "possibly UTF-16"
     "a mark in a later line", [], utf8 "\uFEFFa\n\uFEFFb", [ "a"B; utf8 "\uFEFFb" ], "joined files"
     "Latin-1 after a mark", [], [| yield! utf8 "\uFEFF"; 0xE4uy |], [ [| 0xE4uy |] ], "Latin-1"
@@ -164,8 +164,8 @@ let tests =
         testCase "is not misread without a word: an object without a value"
         <| fun () ->
             let records, told = readBy keyAndValue 1000 [ "--json" ] (utf8 """{"key":"a"}""")
-            Expect.equal records [ Some "a"B, None ] "records"
-            expectTold told "tombstones"
+            Expect.isEmpty records "records"
+            expectTold told "the object has no value"
 
         testCase "has timestamps in any unit, and numbers as spreadsheets write them"
         <| fun () ->
