@@ -19,6 +19,7 @@ internal sealed class CsvRows(ProduceTask task)
     private readonly ArrayBufferWriter<char> _unquoted = new();
     private SepReader? _reader;
     private bool _isPadded;
+    private int _nextLine = 1;
 
     /// <summary>The character between cells.</summary>
     public char Separator { get; private set; }
@@ -33,7 +34,7 @@ internal sealed class CsvRows(ProduceTask task)
     public int Count => _reader!.Current.ColCount;
 
     /// <summary>The number of lines that the current row spans.</summary>
-    public int LineCount => _reader!.Current.LineNumberToExcl - _reader.Current.LineNumberFrom;
+    public int LineCount { get; private set; }
 
     /// <summary>Moves to the next row. Returns false at the end.</summary>
     /// <exception cref="InvalidDataException">The row is too long.</exception>
@@ -42,7 +43,15 @@ internal sealed class CsvRows(ProduceTask task)
         try
         {
             _reader ??= await OpenAsync(input, cancellationToken);
-            return await _reader.MoveNextAsync(cancellationToken);
+            if (!await _reader.MoveNextAsync(cancellationToken))
+            {
+                return false;
+            }
+
+            // Sep's own start of the first row is wrong if it reads no header.
+            LineCount = _reader.Current.LineNumberToExcl - _nextLine;
+            _nextLine += LineCount;
+            return true;
         }
         catch (NotSupportedException tooLong)
         {

@@ -17,7 +17,7 @@ internal sealed class LineReport
     private readonly LineSet _unwritten = new();
     private readonly LineSet _inDoubt = new();
     private long _mistakes;
-    private long _progressAt = Stopwatch.GetTimestamp();
+    private long? _progressAt;
 
     /// <summary>Starts before the first line.</summary>
     /// <param name="wanted">The lines to write.</param>
@@ -106,7 +106,7 @@ internal sealed class LineReport
     /// <summary>Tells the number of acknowledged records and the position, if a report is due.</summary>
     public void ShowProgress(long written)
     {
-        if (Stopwatch.GetElapsedTime(_progressAt) >= ProgressInterval)
+        if (Stopwatch.GetElapsedTime(_progressAt ??= Stopwatch.GetTimestamp()) >= ProgressInterval)
         {
             _progressAt = Stopwatch.GetTimestamp();
             _errors.WriteLine($"progress: at {Place}, with {RecordCount(written)} acknowledged");

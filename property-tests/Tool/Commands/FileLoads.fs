@@ -57,7 +57,8 @@ let private consoleProducer (broker: RealBroker) =
         use scratch = new Scratch()
 
         let script =
-            $"printf '[\\n1\\n]' | \"$@\" kafka-tool console-producer --topic t --bootstrap-server {broker.Bootstrap}"
+            "printf '[\\n1\\n]' | \"$@\" kafka-tool kafka-console-producer --topic t --bootstrap-server "
+            + broker.Bootstrap
 
         let! ended = runBy [ "bash"; "-ec"; script; "bash" ] scratch.Path [] tansu
         Expect.equal ended.exitCode 0 ended.error
