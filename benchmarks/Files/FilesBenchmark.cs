@@ -7,7 +7,7 @@ internal static class FilesBenchmark
 {
     private const int Runs = 3;
 
-    /// <summary>Writes orders as CSV and as an indented array, up to a size for each, and prints their numbers.</summary>
+    /// <summary>Writes orders as CSV and as an indented array, each of a given size, and prints their counts.</summary>
     private const string Generator = """
         import csv, json, sys
         def order(n):
@@ -40,7 +40,7 @@ internal static class FilesBenchmark
             write(encode(dict(zip(names, row))) + "\n")
         """;
 
-    /// <summary>Runs a command, and prints the CPU seconds of all its processes and the largest one's peak MB.</summary>
+    /// <summary>Runs a command, and prints the CPU seconds of its processes and the largest one's peak MB.</summary>
     private const string Meter = """
         import resource, subprocess, sys
         subprocess.run(["bash", "-o", "pipefail", "-c", sys.argv[1]], check=True, stdout=sys.stderr)
@@ -83,7 +83,10 @@ internal static class FilesBenchmark
     });
 
     // Loads into a new broker, whose address is $B, and checks that it has all records.
-    private static Task<double[]> MeasureAsync(string command, double? records) => Scratch.InDirectoryAsync(async store =>
+    private static Task<double[]> MeasureAsync(string command, double? records) =>
+        Scratch.InDirectoryAsync(store => MeasureAsync(command, records, store));
+
+    private static async Task<double[]> MeasureAsync(string command, double? records, string store)
     {
         using var broker = await OtherProcess.BrokerAsync(store);
         await broker.CreateTopicAsync(partitions: 1, name: "t");
@@ -95,7 +98,7 @@ internal static class FilesBenchmark
         }
 
         return used;
-    });
+    }
 
     private static async Task<double[]> PythonAsync(string script, params string[] arguments)
     {

@@ -56,9 +56,10 @@ internal sealed partial class CsvColumn
     /// <summary>Whether the schema lists fields, but none for this column.</summary>
     public bool IsOutsideSchema { get; }
 
-    private bool IsText => _type is null or { Kind: DataKind.Text, IsJson: false };
+    /// <summary>Whether the schema allows only whole numbers.</summary>
+    public bool IsInteger => _type is { Kind: DataKind.Int or DataKind.Long } or { Kind: DataKind.Decimal, Scale: 0 };
 
-    private bool IsInteger => _type is { Kind: DataKind.Int or DataKind.Long } or { Kind: DataKind.Decimal, Scale: 0 };
+    private bool IsText => _type is null or { Kind: DataKind.Text, IsJson: false };
 
     /// <summary>Finds a name, or else the only one that differs just in case and punctuation; -1 for none.</summary>
     public static int Find(string[] names, string wanted)
@@ -92,9 +93,9 @@ internal sealed partial class CsvColumn
     }
 
     /// <summary>Writes a cell as a whole key: in an object if the key's schema has a field for it.</summary>
-    public void WriteAlone(Utf8JsonWriter json, ReadOnlySpan<char> cell)
+    public void WriteKey(Utf8JsonWriter json, ReadOnlySpan<char> cell, bool hasSchema)
     {
-        if (_isField || IsOutsideSchema)
+        if (hasSchema && (_isField || IsOutsideSchema))
         {
             json.WriteStartObject();
             Write(json, cell);
@@ -133,7 +134,7 @@ internal sealed partial class CsvColumn
             case DataKind.Date or DataKind.Timestamp or DataKind.LocalTimestamp:
                 json.WriteStringValue(Written.Date(text[..Math.Min(text.Length, DateLength)]) is not null
                     ? text
-                    : throw Reject(text, "is no date, or can be read in two ways: write dates as 2026-01-31"));
+                    : throw Reject(text, "is not a date such as 2026-01-31. Other forms can be read in two ways"));
                 break;
             case DataKind.Time:
                 json.WriteStringValue(text);

@@ -24,10 +24,12 @@ internal sealed class CsvSource : IRecordSource
     private readonly HashSet<string>.AlternateLookup<ReadOnlySpan<char>> _names =
         new HashSet<string>(StringComparer.Ordinal).GetAlternateLookup<ReadOnlySpan<char>>();
 
-    /// <summary>The columns up to the last that has a name. The others are null.</summary>
+    /// <summary>The columns up to the last that has a name; null for one without.</summary>
     private CsvColumn?[] _columns = [];
 
+    /// <summary>Types the key; null if the key is its cell's text.</summary>
     private CsvColumn? _key;
+
     private int _keyIndex = -1;
     private long _headingLine;
     private bool _isRowReady;
@@ -158,9 +160,17 @@ internal sealed class CsvSource : IRecordSource
 
         if (_task.KeyField is { } keyField)
         {
-            _keyIndex = CsvColumn.Find(names, keyField) is >= 0 and var found ? found : throw new InvalidDataException(
-                $"the heading has no column '{keyField}': check --key-field, and {RemoveTitle}");
-            _key = _parser.Keys is null ? null : new(names[_keyIndex], _parser.Keys, _task, _rows.Separator);
+            _keyIndex = CsvColumn.Find(names, keyField);
+            if (_keyIndex < 0)
+            {
+                throw new InvalidDataException(
+                    $"the heading has no column '{keyField}': check --key-field, and {RemoveTitle}");
+            }
+
+            // An integer must give the same key as 1200 and as 1200.0.
+            _key = _parser.Keys is not null ? new(names[_keyIndex], _parser.Keys, _task, _rows.Separator)
+                : _columns[_keyIndex] is { IsInteger: true } integer ? integer
+                : null;
         }
     }
 
@@ -207,7 +217,7 @@ internal sealed class CsvSource : IRecordSource
         else
         {
             _json.Reset();
-            _key.WriteAlone(_json, cell);
+            _key.WriteKey(_json, cell, hasSchema: _parser.Keys is not null);
             _json.Flush();
         }
 

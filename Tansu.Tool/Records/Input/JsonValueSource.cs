@@ -117,9 +117,16 @@ internal sealed class JsonValueSource(LineReader input, RecordLines parser, Line
             if (isKey && reader.TokenType != JsonTokenType.Null)
             {
                 var json = value[start..(int)reader.BytesConsumed];
-                return parser.Keys is not null || reader.TokenType != JsonTokenType.String ? json
-                    : reader.ValueIsEscaped ? JsonTokens.TextOf(json.Span).ToArray()
-                    : json[1..^1];
+                return reader.TokenType switch
+                {
+                    _ when parser.Keys is not null => json,
+                    JsonTokenType.String when reader.ValueIsEscaped => JsonTokens.TextOf(json.Span).ToArray(),
+                    JsonTokenType.String => json[1..^1],
+
+                    // An integer must give the same key as 1200 and as 1200.0.
+                    JsonTokenType.Number when json.TrimEnd((byte)'0') is { Span: [.., (byte)'.'] } cut => cut[..^1],
+                    _ => json,
+                };
             }
         }
 

@@ -32,9 +32,12 @@ let private sourceOf (schema: Tansu.Schemas.Schema option) (flags: string) (inpu
         | None -> RecordLines(asked, ignore)
 
     let source: IRecordSource =
-        if asked.IsCsv then CsvSource(input, asked, parser, report)
-        elif asked.AreJsonValues then JsonValueSource(lines, parser, report, asked.KeyField)
-        else LineSource(lines, parser, not asked.IsRaw)
+        if asked.IsCsv then
+            CsvSource(input, asked, parser, report)
+        elif asked.AreJsonValues then
+            JsonValueSource(lines, parser, report, asked.KeyField)
+        else
+            LineSource(lines, parser, not asked.IsRaw)
 
     source, report
 
@@ -147,7 +150,9 @@ let private tables () =
     expectBy None "--csv" (Encoding.Unicode.GetBytes "a,b\n1,2") [] "line 1: .*save it as UTF-8"
 
 let private avro (kind: string) =
-    let text = "{'type':'record','name':'R','fields':[{'name':'my_n','type':" + kind + "}]}"
+    let text =
+        "{'type':'record','name':'R','fields':[{'name':'my_n','type':" + kind + "}]}"
+
     Some(SchemaFormats.Parse("AVRO", quoted text, [||]))
 
 let private cells () =
@@ -189,7 +194,12 @@ let private cells () =
                 "k={'my_n':" + expected + "}"
         ]
 
-        let pattern = if pattern = "" then "" else $"line 2: column my_n: .*{pattern}"
+        let pattern =
+            if pattern = "" then
+                ""
+            else
+                $"line 2: column my_n: .*{pattern}"
+
         expectBy (avro kind) $"--csv --key-field id --value-subject s{flags}" bytes records pattern
 
     for format, schema in
@@ -200,10 +210,15 @@ let private cells () =
         let schema = Some(SchemaFormats.Parse(format, quoted schema, [||]))
         let expected = [ "{'n':1200,'zip':'01','ok':true}"; "{'zip':'02'}" ]
         expectBy schema "--csv" (utf8 "n,zip,ok\n1200.0,01,True\n,02,") expected ""
+        expectBy schema "--csv --key-field n" (utf8 "n\n1200.0") [ "1200={'n':1200}" ] ""
 
 let private wholeNumbers () =
     let record name kind =
-        "{'type':'record','name':'" + name + "','fields':[{'name':'x','type':'" + kind + "'}]}"
+        "{'type':'record','name':'"
+        + name
+        + "','fields':[{'name':'x','type':'"
+        + kind
+        + "'}]}"
 
     for kind, number, expected in
         [
@@ -220,8 +235,11 @@ let private wholeNumbers () =
         expectBy (avro kind) "--json-values" (utf8 ("{'my_n':" + number + "}")) records pattern
 
 let private values () =
-    let first, second = @"{'a':[1.50,{},[]],'id':'j\u00f6 ','b':{'id':null}}", "{'id':7}"
-    let indented = "{\r\n 'a' : [ 1.50, { }, [ ] ],\n 'id': 'j\\u00f6 ', 'b': {'id': null}\n}"
+    let first, second =
+        @"{'a':[1.50,{},[]],'id':'j\u00f6 ','b':{'id':null}}", "{'id':7}"
+
+    let indented =
+        "{\r\n 'a' : [ 1.50, { }, [ ] ],\n 'id': 'j\\u00f6 ', 'b': {'id': null}\n}"
 
     expectAll "--json-values --key-field id" [
         for text in
@@ -236,6 +254,8 @@ let private values () =
         "[{'id':null},\n3,{'id':7}]", [ $"7={second}" ], @"value 1 \(line 1\): the key.*\n.*value 2 \(line 2\): the key"
     ]
 
+    expectAll "--json-values --key-field a" [ "{'a':70.0}{'a':70}", [ "70={'a':70.0}"; "70={'a':70}" ], "" ]
+
     expectAll "--json-values" [
         " \n", [], ""
         "[1,'a',null,[2]]", [ "1"; "'a'"; "null"; "[2]" ], ""
@@ -248,7 +268,14 @@ let private values () =
 
 let private indentedJson () =
     expectAll "--acks all" [
-        for text in [ "[\n  1\n]"; " {\r\n'a':1}"; "[{'a':1},\n{'a':2}]"; "[ {\n'a':1,\n} ]"; "{'a':1,\n'b':2}" ] do
+        for text in
+            [
+                "[\n  1\n]"
+                " {\r\n'a':1}"
+                "[{'a':1},\n{'a':2}]"
+                "[ {\n'a':1,\n} ]"
+                "{'a':1,\n'b':2}"
+            ] do
             text, [], "line 1: .*--json-values"
 
         for lines in

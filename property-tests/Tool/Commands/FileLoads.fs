@@ -33,7 +33,10 @@ let private guide () =
 
     for block in blocks do
         let script = block.Groups[1].Value.Replace("./tansu", "\"$@\"")
-        let ended = (runBy [ "bash"; "-ec"; script; "bash" ] scratch.Path variables tansu).Result
+
+        let ended =
+            (runBy [ "bash"; "-ec"; script; "bash" ] scratch.Path variables tansu).Result
+
         Expect.equal ended.exitCode 0 ended.error
         Expect.stringEnds ended.output block.Groups[2].Value script
 
@@ -68,10 +71,15 @@ let private consoleProducer (broker: RealBroker) =
 
 let private invalidRow (broker: RealBroker) =
     task {
-        let table (third: string) = $"n,note\n1,\"a\nb\"\n\"2\n\"{third}\n3,c\n"
+        let table (third: string) =
+            $"n,note\n1,\"a\nb\"\n\"2\n\"{third}\n3,c\n"
+
         let! ran = cat broker.Bootstrap (table "") (words "produce t --csv")
         Expect.equal (ran.ExitCode, rerunOf ran.Error) (1, [ "--only-lines"; "4-5" ]) ran.Error
-        let! _ = cat broker.Bootstrap (table ",d") (words "produce t --csv" @ rerunOf ran.Error)
+
+        let! _ =
+            cat broker.Bootstrap (table ",d") (words "produce t --csv" @ rerunOf ran.Error)
+
         let! read = consume broker.Bootstrap "t" (words "--fields note --csv")
         Expect.equal read [ "note"; "\"a"; "b\""; "c"; "d" ] "each row once"
     }
