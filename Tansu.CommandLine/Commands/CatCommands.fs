@@ -65,7 +65,7 @@ let private lineRange: Kind<LineRange> =
 let private json = jsonFor "The same as --format json."
 
 let private produce =
-    command "cat produce" "Produce a record for each line, CSV row or JSON value of standard input, or one for a file." {
+    command "cat produce" "Produce a record per line, CSV row or JSON value of standard input, or one for a file." {
         let! topics = topic "The topic. The broker creates it if auto.create.topics.enable is true."
         and! separator =
             flag "--key-separator" "text"

@@ -117,7 +117,7 @@ let withBroker name (check: RealBroker -> Task<unit>) =
 let private toKcat (broker: RealBroker) =
     task {
         do! create broker "t" [ "--partitions"; "3" ]
-        let lines = [ "a:1"; "b:2"; "c:NIL"; "plain"; "a:3" ]
+        let lines = [ "a:1"; "b:2"; "c:NIL"; "NIL:plain"; "a:3" ]
 
         do!
             produce broker.Bootstrap "t" lines [
