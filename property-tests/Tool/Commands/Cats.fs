@@ -46,7 +46,7 @@ let private withoutNotes (error: string) =
     RegularExpressions.Regex.Replace(error, "(?m)^note: .*\n", "")
 
 /// Runs `tansu cat` with these streams, until it ends or is stopped.
-let private catWith (stop: CancellationToken) (input: Stream) (output: Stream) bootstrap arguments =
+let catWith (stop: CancellationToken) (input: Stream) (output: Stream) bootstrap arguments =
     task {
         match parseIn [ "BOOTSTRAP_SERVER", bootstrap ] ("cat" :: arguments) with
         | UseCluster(settings, asked) ->
@@ -117,7 +117,7 @@ let withBroker name (check: RealBroker -> Task<unit>) =
 let private toKcat (broker: RealBroker) =
     task {
         do! create broker "t" [ "--partitions"; "3" ]
-        let lines = [ "a:1"; "b:2"; "c:NIL"; "plain"; "a:3" ]
+        let lines = [ "a:1"; "b:2"; "c:NIL"; "NIL:plain"; "a:3" ]
 
         do!
             produce broker.Bootstrap "t" lines [
