@@ -46,6 +46,9 @@ public sealed record TableSettings(string Name, Guid TopicId, TableFormat Format
     /// <summary>Whether the fields of JSON without a schema become columns.</summary>
     public bool Infers { get; init; }
 
+    /// <summary>The paths of the fields that the table stores nowhere, with commas between them.</summary>
+    public string Exclude { get; init; } = "";
+
     /// <summary>Whether values without a schema are bytes even if they are UTF-8.</summary>
     public bool ValuesAreBytes { get; init; }
 

@@ -89,6 +89,10 @@ public abstract class Schema
     /// <exception cref="SchemaException">The value does not fit.</exception>
     public abstract byte[] Encode(JsonElement value, bool isFramed);
 
+    /// <summary>Writes a datum as a table stores JSON text: with the scales of decimals, and unknown fields.</summary>
+    internal virtual void DecodeForTable(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json) =>
+        Decode(datum, isFramed, json);
+
     /// <summary>Puts the path of a field before the reason why its value is wrong.</summary>
     internal static string Problem(string? path, string reason) =>
         path is null ? reason : $"field {(path.Length > 200 ? $"...{path[^200..]}" : path.TrimStart('.'))}: {reason}";

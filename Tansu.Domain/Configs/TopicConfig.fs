@@ -32,6 +32,8 @@ type ConfigRule =
     | SubjectOrNone
     /// The partitioning of a table, such as `country,day(ordered_at)`.
     | PartitionTerms
+    /// The path of a field in a value, such as `customer.email` or `/customer/email`.
+    | FieldPath
     /// Any value of the right type.
     | Anything
 
@@ -175,6 +177,13 @@ module TopicConfig =
                 (OneOf [ "auto"; "id"; "infer"; "none" ])
                 "When to map values to columns: if the topic has a subject (auto), by each value's schema ID (id), \
                  also by inference from plain JSON (infer), or never (none)."
+            define
+                "tansu.lake.exclude"
+                ConfigType.List
+                ""
+                null
+                FieldPath
+                "The fields that the table stores nowhere, as paths such as customer.email."
             time
                 "tansu.lake.commit.ms"
                 "60000"
@@ -565,6 +574,11 @@ module TopicConfig =
         let terms = text.Split(',', StringSplitOptions.TrimEntries)
         terms.Length <= 4 && Array.forall isTerm terms
 
+    /// A path in JSONPath's syntax would match no field, and so exclude nothing.
+    let private isFieldPath (text: string) =
+        text.Length <= 1024
+        && Text.RegularExpressions.Regex.IsMatch(text, @"^((/[^/]+)+|(?!/|\$\.)[^.\[\]]+(\.[^.\[\]]+)*)\z")
+
     /// The reason why Kafka would refuse a text, or an element of a list.
     let private textProblem (definition: ConfigDefinition) (value: string) =
         match definition.Rule with
@@ -574,6 +588,8 @@ module TopicConfig =
         | Replicas when value <> "*" && not (isReplica value) ->
             Some
                 $"{definition.Name} must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."
+        | FieldPath when not (isFieldPath value) ->
+            Some "Specify paths such as customer.email, items.price or /customer/email, with commas between them."
         | StartOffset when not (isStartOffset value) ->
             Some "The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
         | SubjectOrNone when value.Length > 512 || String.exists Char.IsControl value ->

@@ -51,6 +51,7 @@ let configOf (configs: Map<string, string>) =
                 || (text "mode" = "auto" && (Cleanup.ofConfigs configs).Compacts))
         LakePartitionBy = text "partition.by"
         LakeSchema = text "schema"
+        LakeExclude = text "exclude"
         LakeCommitMs = number "commit.ms"
         LakeRetentionMs = number "retention.ms"
         LakeHistoryMs = number "history.ms"

@@ -95,6 +95,8 @@ type TableConfig = {
     LakePartitionBy: string
     /// `tansu.lake.schema`.
     LakeSchema: string
+    /// `tansu.lake.exclude`.
+    LakeExclude: string
     /// `tansu.lake.commit.ms`.
     LakeCommitMs: int64
     /// `tansu.lake.retention.ms`; -1 for no limit.

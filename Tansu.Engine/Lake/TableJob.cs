@@ -163,6 +163,7 @@ internal sealed class TableJob
             Retention = config.LakeRetentionMs < 0 ? null : Time(config.LakeRetentionMs),
             History = Time(config.LakeHistoryMs),
             ReadsChanges = LakeRules.readsChanges(topic),
+            Exclude = config.LakeExclude,
             Infers = config.LakeSchema == "infer",
             ValuesAreBytes = config.LakeSchema == "none",
         };

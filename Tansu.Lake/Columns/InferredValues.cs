@@ -81,14 +81,14 @@ internal sealed class InferredValues
         {
             case var _ when value.ValueKind is JsonValueKind.Null or JsonValueKind.Undefined: sink.Null(); break;
             case DataKind.Text when column.Origin.IsJson: sink.Bytes(JsonMarshal.GetRawUtf8Value(value)); break;
-            case DataKind.Text: sink.Bytes(PlainJson.TextOf(value)); break;
+            case DataKind.Text: WriteText(step, value, sink); break;
             case DataKind.Boolean: sink.Number(value.GetBoolean() ? 1 : 0); break;
             case DataKind.Int or DataKind.Long: sink.Number(JsonColumn.WholeOf(value)!.Value); break;
             case DataKind.Double when value.ValueKind == JsonValueKind.String:
                 sink.Real(JsonReals.NonFiniteOf(value)!.Value);
                 break;
             case DataKind.Double: WriteReal(step, value, sink); break;
-            case DataKind.Timestamp: sink.Number(PlainJson.InstantOf(PlainJson.TextOf(value))!.Value); break;
+            case DataKind.Timestamp: WriteTime(step, value, sink); break;
             default:
                 _path.Add(step);
                 sink.Begin();
@@ -104,6 +104,26 @@ internal sealed class InferredValues
         var real = value.GetDouble();
         sink.Real(real);
         if (JsonReals.IsRounded(JsonMarshal.GetRawUtf8Value(value), real))
+        {
+            Keep(step, value);
+        }
+    }
+
+    private void WriteText((string?, int) step, JsonElement value, ValueSink sink)
+    {
+        var text = PlainJson.TextOf(value);
+        sink.Bytes(text);
+        if (PlainJson.IsReplaced(value, text))
+        {
+            Keep(step, value);
+        }
+    }
+
+    private void WriteTime((string?, int) step, JsonElement value, ValueSink sink)
+    {
+        var time = PlainJson.TimeOf(PlainJson.TextOf(value))!.Value;
+        sink.Number(time.Micros);
+        if (time.IsCut)
         {
             Keep(step, value);
         }

@@ -15,6 +15,9 @@ public sealed partial class RecordRows
     /// <summary>The most times that one record adds columns. Each time reads the whole record again.</summary>
     private const int MaxGrowths = 16;
 
+    private const string NoFields = "tansu.lake.exclude cannot apply to a value that is not split into fields: "
+        + "give it a schema, or send a JSON object and set tansu.lake.schema=infer";
+
     private InferredValues? _inferred;
     private bool? _hasEnvelopeColumns;
 
@@ -69,6 +72,11 @@ public sealed partial class RecordRows
             Rows.UndoRow();
         }
 
+        if (Excluded is not null)
+        {
+            throw new SchemaException(NoFields);
+        }
+
         UnparsedRows++;
         Require(InferredValues.Unparsed, DataKind.Bytes);
         BeginRow(record);
@@ -104,7 +112,8 @@ public sealed partial class RecordRows
             _last = _plans.GetValueOrDefault(text) ?? NewPlan(
                 text,
                 ReadsChanges ? ChangeWalker.Of(envelope.Schema, MayBeText) : new RowWalker(envelope.Schema, MayBeText),
-                16L * text.Length);
+                16L * text.Length,
+                envelope.TypeName);
         }
 
         return AddPlanned(_last, record with { Datum = JsonMarshal.GetRawUtf8Value(envelope.Payload).ToArray() });
@@ -112,6 +121,8 @@ public sealed partial class RecordRows
 
     private RowEffect AddInferred(in KafkaRecord record, JsonElement row)
     {
+        using var kept = Excluded is null ? null : JsonDocument.Parse(Excluded.RemoveFrom(row));
+        row = kept?.RootElement ?? row;
         for (var growths = 0; ; growths++)
         {
             if (_inferred is null)

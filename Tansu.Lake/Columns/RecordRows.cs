@@ -31,6 +31,9 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
     /// <summary>The most bytes of the key, of the value and of the headers in a dead letter.</summary>
     private const int MaxDeadLetterPartBytes = Rows.MaxRowBytes / 4;
 
+    /// <summary>The column with the name of each record's type.</summary>
+    private const string TypeColumn = "kafka_type";
+
     private static readonly DataType RawText = new("value", DataKind.Text), RawBytes = new("value", DataKind.Bytes);
     private static readonly DataType Tombstone = new("value", DataKind.Struct);
 
@@ -55,6 +58,9 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
 
     /// <summary>The table's <c>tansu.lake.partition.by</c>.</summary>
     public string PartitionBy { get; init; } = "";
+
+    /// <summary>The fields that are stored nowhere; null for none.</summary>
+    public ExcludedPaths? Excluded { get; init; }
 
     /// <summary>Adds a record as a row. Returns null, or the reason why it has added no row.</summary>
     /// <remarks>A null value leaves all columns of the value null.</remarks>
@@ -89,9 +95,8 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             if (effect == RowEffect.Row)
             {
                 Rows.EndRows(1);
-                var isUnfit = _walker?.Rest is { IsEmpty: false };
-                UnfitRows += isUnfit ? 1 : 0;
-                UnfitConnectRows += isUnfit && _walker is (ChangeWalker or RowWalker) ? 1 : 0;
+                UnfitRows += _walker is { Rest.IsEmpty: false } ? 1 : 0;
+                UnfitConnectRows += _walker is (ChangeWalker or RowWalker) and { Rest.HasUnfit: true } ? 1 : 0;
             }
             else
             {
@@ -106,6 +111,11 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             effect = RowEffect.Delete;
             return wrong.Message;
         }
+        finally
+        {
+            // Otherwise, each plan would hold the memory of its last rest.
+            _last?.Walker?.Rest.Clear();
+        }
     }
 
     /// <summary>The columns that the table would have after a value of this schema.</summary>
@@ -115,7 +125,8 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
         {
             return schema is null
                 ? Rows.Columns
-                : EvolutionFor(WalkerOf(schema, SchemaFormats.KeyOf(schema, default, isFramed: false)).Type).Columns;
+                : EvolutionFor(KeptTypeOf(WalkerOf(schema, SchemaFormats.KeyOf(schema, default, isFramed: false))))
+                    .Columns;
         }
         catch (SchemaException)
         {
@@ -231,9 +242,20 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
     {
         BeginRow(record);
         var whole = plan.Evolution.WholePosition;
-        var root = plan.Sink ??=
-            SinkOf(Rows.Root, plan.Evolution.Fields, whole is null ? _own : [.. _own, whole.Value]);
-        if (plan.Walker is { Type.Kind: DataKind.Struct })
+        var root = plan.Sink ??= SinkOf(
+            Rows.Root, plan.Evolution.Fields, [.. _own, whole ?? -1, plan.TypeName?.Position ?? -1]);
+        if (Excluded is not null && record.Value is not null && (whole is not null || plan.Walker is null))
+        {
+            throw new SchemaException(whole is null ? NoFields
+                : $"tansu.lake.exclude cannot apply to kafka_value: exclude all but {Evolution.MaxLeaves} columns");
+        }
+
+        if (plan.TypeName is var (position, typeName))
+        {
+            Rows.Root.Parts[position].Bytes(typeName);
+        }
+
+        if (plan.Walker is not null && plan.IsStruct)
         {
             plan.Walker.Walk(record.Datum, record.IsFramed, root);
         }
@@ -267,7 +289,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             return RowEffect.Row;
         }
 
-        LastEvent = (change, plan.Evolution.Fields);
+        LastEvent = (change, plan.EventFields);
         return EffectOf(change.Operation, change.HasRow);
     }
 
@@ -279,15 +301,16 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             { Schema: { } schema } => SchemaFormats.KeyOf(schema, record.Datum, record.IsFramed),
             { Value: { } value } => valuesAreBytes || !Utf8.IsValid(value.Span) ? RawBytes : RawText,
         };
-        return _last = _last?.Key == key ? _last : _plans.GetValueOrDefault(key) ?? NewPlan(key, record.Schema);
+        return _last = _last?.Key == key ? _last : _plans.GetValueOrDefault(key) ?? NewPlan(key, record);
     }
 
-    private Plan NewPlan(object key, Schema? schema) =>
-        NewPlan(key, key is DataType ? null : WalkerOf(schema!, key), schema?.HeapBytes ?? 0);
+    private Plan NewPlan(object key, in KafkaRecord record) => key is not DataType && record.Schema is { } schema
+        ? NewPlan(key, WalkerOf(schema, key), schema.HeapBytes, schema.TypeNameOf(record.Datum, record.IsFramed))
+        : NewPlan(key, null, 0, null);
 
-    private Plan NewPlan(object key, DatumWalker? walker, long schemaBytes)
+    private Plan NewPlan(object key, DatumWalker? walker, long schemaBytes, string? typeName)
     {
-        var type = walker?.Type ?? (DataType)key;
+        var type = walker is null ? (DataType)key : KeptTypeOf(walker);
         var evolution = EvolutionFor(type);
         if (evolution.Columns != Rows.Columns)
         {
@@ -298,10 +321,28 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
             ForgetPlans();
         }
 
+        // The type of a change event only repeats the name of its table.
+        (int, byte[])? named = null;
+        if (typeName is [_, ..] && !ReadsChanges)
+        {
+            Require(TypeColumn, DataKind.Text);
+            named = (Array.IndexOf(Rows.Root.Parts, Rows.SlotOf(TypeColumn)), Encoding.UTF8.GetBytes(typeName));
+        }
+
         // Values with a schema need their columns to keep their types.
         _lastStoredId = walker is null ? _lastStoredId : Rows.Columns.LastId;
-        _planBytes += schemaBytes + (400 * PartsOf(type)) + (32 << 10);
-        return _plans[key] = new(key, walker, evolution);
+        _planBytes += schemaBytes + (400 * PartsOf(walker?.Type ?? type)) + (32 << 10);
+        return _plans[key] = new(key, walker, evolution) { IsStruct = type.Kind == DataKind.Struct, TypeName = named };
+    }
+
+    private DataType KeptTypeOf(DatumWalker walker)
+    {
+        if (Excluded is not null)
+        {
+            walker.Exclude(Excluded);
+        }
+
+        return walker.KeptType;
     }
 
     private DatumWalker WalkerOf(Schema schema, object key) =>
@@ -330,5 +371,18 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
     private sealed record Plan(object Key, DatumWalker? Walker, Evolution Evolution)
     {
         public Group? Sink { get; set; }
+
+        /// <summary>Whether the value's fields are columns, and not the value itself.</summary>
+        public bool IsStruct { get; init; }
+
+        /// <summary>The position of the column for the type's name, and that name; null if it has none.</summary>
+        public (int Position, byte[] Name)? TypeName { get; init; }
+
+        /// <summary>The column of each field of a change event's row; null for an excluded field.</summary>
+        public Binding?[] EventFields => field ??=
+        [
+            .. Enumerable.Range(0, Walker!.Type.Parts.Length)
+                .Select(index => Evolution.Fields.ElementAtOrDefault(Walker.KeptPositionOf(index))),
+        ];
     }
 }

@@ -97,7 +97,7 @@ public sealed class TableWriter : IDisposable
         }
         else if (TryAdd(record, problem) is { } reason)
         {
-            (_deadLetters ??= new(_log.Dialect, _limits)).Add(record, reason);
+            (_deadLetters ??= new(_log.Dialect, _limits)).Add(_translator.AsDeadLetter(record), reason);
         }
 
         return _rows.Rows.Bytes >= _limits.GroupBytes || _upserts?.Keys.IsFull == true || _changes.Deleted.IsFull

@@ -2,6 +2,7 @@ using Tansu.Lake.Columns;
 using Tansu.Lake.Tables;
 using Tansu.Schemas;
 using Tansu.Schemas.Connect;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Writing;
 
@@ -66,6 +67,7 @@ internal sealed class Translator
         {
             IsUpsert = settings.IsUpsert,
             Infers = settings.Infers,
+            Excluded = ExcludedPaths.Parse(settings.Exclude),
             PartitionBy = settings.PartitionBy,
             ReadsChanges = settings.ReadsChanges,
             UsesConnectTypes = _isFirst || _marks.ContainsKey(TypesMark),
@@ -121,6 +123,10 @@ internal sealed class Translator
 
         return (problem is not null && _settings.ReadsChanges ? RowEffect.None : effect, record.Key, problem);
     }
+
+    /// <summary>A record as a dead letter. Excluded fields cannot be found in its value, so it has none.</summary>
+    public KafkaRecord AsDeadLetter(in KafkaRecord record) =>
+        Rows.Excluded is null ? record : record with { Value = null };
 
     /// <summary>Refuses to begin a table with a mistyped partitioning, which Delta would keep for ever.</summary>
     /// <exception cref="LakeException">Neither the rows so far nor the newest schema have a term's column.</exception>

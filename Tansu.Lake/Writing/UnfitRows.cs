@@ -46,8 +46,13 @@ internal sealed class UnfitRows
         using var document = PlainJson.Parse(rest.ToArray());
         return document is { RootElement.ValueKind: JsonValueKind.Object } && document.RootElement.EnumerateObject()
             .Any(member => !JsonMarshal.GetRawUtf8Value(member.Value).SequenceEqual(Placeholders.Json)
-                && (settings.ReadsChanges || !ExceedsLong(member.Value)));
+                && (settings.ReadsChanges || !ExceedsLong(member.Value)) && !IsCutTime(member.Value));
     }
+
+    /// <summary>Whether a value is a time with nanoseconds, whose column only lacks the last digits.</summary>
+    private static bool IsCutTime(JsonElement value) => value.ValueKind == JsonValueKind.String
+        && (PlainJson.TimeOf(PlainJson.TextOf(value)) is { IsCut: true }
+            || Written.Time(value.GetRawText().AsSpan(1..^1)) % 1000 > 0);
 
     /// <summary>A JSON Schema allows such a number. Version 0.8.0 counted its row, which needs no repair.</summary>
     private static bool ExceedsLong(JsonElement value) =>

@@ -40,6 +40,9 @@ internal sealed record AvroLogical(
     /// <summary>The length of <c>\u0041</c>.</summary>
     private const int EscapeLength = 6;
 
+    /// <summary>Whether the bytes are the digits of a decimal.</summary>
+    public bool IsDecimal => Kind is LogicalKind.Decimal or LogicalKind.BigDecimal;
+
     /// <summary>Says how to write a value.</summary>
     public string Advice => Kind switch
     {

@@ -7,7 +7,7 @@ namespace Tansu.Schemas.Avro;
 // Checks the values of a datum, and hands them to a sink or makes objects of them.
 internal ref partial struct AvroReader
 {
-    public static void Walk(DatumWalker walker, AvroNode root, ReadOnlySpan<byte> datum, ValueSink sink)
+    public static void Walk(AvroWalker walker, AvroNode root, ReadOnlySpan<byte> datum, ValueSink sink)
     {
         var reader = new AvroReader(datum, json: null);
         reader.Walk(walker, root, sink);
@@ -18,16 +18,11 @@ internal ref partial struct AvroReader
         }
     }
 
-    public static void WalkBytes(AvroNode node, ReadOnlySpan<byte> bytes, ValueSink sink)
+    /// <summary>The valid string at the start of some bytes.</summary>
+    public static string ReadText(ReadOnlySpan<byte> bytes)
     {
-        if (node.Kind == DataKind.Decimal)
-        {
-            sink.Digits(bytes, node.Scale, node);
-        }
-        else
-        {
-            sink.Bytes(bytes);
-        }
+        new AvroReader(bytes, json: null).Text(out var text);
+        return Encoding.UTF8.GetString(text);
     }
 
     public static AvroRecord ReadRecord(AvroType type, ref ReadOnlyMemory<byte> input)
@@ -40,17 +35,7 @@ internal ref partial struct AvroReader
         return record;
     }
 
-    private static void WalkNumber(AvroNode node, long number, ValueSink sink)
-    {
-        switch (node)
-        {
-            case { Kind: DataKind.Int or DataKind.Long }: sink.Number(number); break;
-            case { Unit: 0 }: sink.Number((number / 1000) - (number % 1000 < 0 ? 1 : 0)); break;
-            default: sink.Time(node.Kind, Math.BigMul(number, node.Unit)); break;
-        }
-    }
-
-    private void Walk(DatumWalker walker, AvroNode node, ValueSink sink)
+    private void Walk(AvroWalker walker, AvroNode node, ValueSink sink)
     {
         walker.Current = node;
         Need(CountValue());
@@ -76,7 +61,7 @@ internal ref partial struct AvroReader
                 break;
             case AvroKind.Int when Number(out number) && (number == (int)number || Fail("an int exceeds 32 bits")):
             case AvroKind.Long when Number(out number):
-                WalkNumber(node, number, sink);
+                walker.HandNumber(node, number, sink);
                 break;
             case AvroKind.Float when Take(4, out bytes):
                 sink.Real(BinaryPrimitives.ReadSingleLittleEndian(bytes));
@@ -87,7 +72,7 @@ internal ref partial struct AvroReader
             case AvroKind.Bytes when Number(out number) && Take(number, out bytes):
             case AvroKind.Fixed when Take(type.Size, out bytes):
             case AvroKind.String when Text(out bytes):
-                WalkBytes(node, bytes, sink);
+                walker.HandBytes(node, bytes, sink);
                 break;
             case AvroKind.Enum when Index(type, type.Symbols.Length, out var symbol):
                 walker.Hand(type.Symbols[symbol], sink);
@@ -112,7 +97,7 @@ internal ref partial struct AvroReader
         }
     }
 
-    private void WalkUnion(DatumWalker walker, AvroNode node, ValueSink sink)
+    private void WalkUnion(AvroWalker walker, AvroNode node, ValueSink sink)
     {
         var branch = Branch(node.Source);
         if (branch.Kind == AvroKind.Null)
@@ -137,9 +122,10 @@ internal ref partial struct AvroReader
         sink.End();
     }
 
-    private void WalkBlocks(DatumWalker walker, AvroNode node, ValueSink sink)
+    private void WalkBlocks(AvroWalker walker, AvroNode node, ValueSink sink)
     {
         sink.Begin();
+        node.ElementIndex = 0;
         while (true)
         {
             walker.Current = node;
@@ -150,8 +136,9 @@ internal ref partial struct AvroReader
                 return;
             }
 
-            for (; count > 0; count--)
+            for (; count > 0; count--, node.ElementIndex++)
             {
+                node.EntryBytesLeft = _rest.Length;
                 for (var index = 0; index < node.Nodes.Length; index++)
                 {
                     Walk(walker, node.Nodes[index], sink.Part(index));
@@ -165,7 +152,7 @@ internal ref partial struct AvroReader
     private void WalkJson(JsonBuffer buffer, AvroType type, ValueSink sink)
     {
         using var json = buffer.Begin();
-        var inner = new AvroReader(_rest, json) { _valuesLeft = _valuesLeft };
+        var inner = new AvroReader(_rest, json) { _valuesLeft = _valuesLeft, _hasScales = true };
         Need(inner.Value(type, 0) || Fail(inner._reason!));
         _rest = inner._rest;
         _valuesLeft = inner._valuesLeft;

@@ -23,6 +23,9 @@ internal ref partial struct AvroReader
     private ReadOnlySpan<byte> _rest;
     private long _valuesLeft;
     private bool _isReadable;
+
+    /// <summary>Whether decimals are readable even if other values are not.</summary>
+    private bool _hasScales;
     private string? _reason;
     private string? _path;
 
@@ -35,9 +38,10 @@ internal ref partial struct AvroReader
     }
 
     /// <summary>Returns the wrong field with the reason, or null.</summary>
-    public static string? Read(AvroType type, ReadOnlySpan<byte> datum, Utf8JsonWriter? json, bool isReadable = false)
+    public static string? Read(
+        AvroType type, ReadOnlySpan<byte> datum, Utf8JsonWriter? json, bool isReadable = false, bool hasScales = false)
     {
-        var reader = new AvroReader(datum, json) { _isReadable = isReadable };
+        var reader = new AvroReader(datum, json) { _isReadable = isReadable, _hasScales = hasScales };
         return !reader.Value(type, 0) ? Schema.Problem(reader._path, reader._reason!)
             : reader._rest.IsEmpty ? null
             : $"{reader._rest.Length} bytes follow the end of the datum";
@@ -115,7 +119,8 @@ internal ref partial struct AvroReader
             case AvroKind.Fixed when Take(type.Size, out bytes):
                 if (_json is not null)
                 {
-                    WriteBytes(_json, type.Logical, bytes, _isReadable);
+                    var isReadable = _isReadable || (_hasScales && type.Logical is { IsDecimal: true });
+                    WriteBytes(_json, type.Logical, bytes, isReadable);
                 }
 
                 return true;

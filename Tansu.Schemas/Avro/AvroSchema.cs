@@ -92,6 +92,18 @@ internal sealed class AvroSchema : Schema
 
     public DatumWalker NewWalker() => new AvroWalker(_root, IsRaw);
 
+    internal override void DecodeForTable(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json)
+    {
+        if (IsRaw)
+        {
+            Decode(datum, isFramed, json, isReadable: true);
+        }
+        else if (AvroReader.Read(_root, datum.Span, json, hasScales: true) is { } problem)
+        {
+            throw new SchemaException(problem);
+        }
+    }
+
     /// <summary>Confluent's serializers write the datum of the schema "bytes" without its length.</summary>
     private bool IsRaw => _root.Kind == AvroKind.Bytes;
 }

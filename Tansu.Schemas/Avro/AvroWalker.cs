@@ -15,6 +15,9 @@ internal sealed class AvroNode(string name, DataKind kind, AvroType source, para
 
     /// <summary>The microseconds in a unit of a time; 0 for nanoseconds.</summary>
     public int Unit { get; init; } = 1;
+
+    /// <summary>The bytes of the datum from the start of the entry that is being read in a map.</summary>
+    public int EntryBytesLeft { get; set; }
 }
 
 /// <summary>Maps the types of an Avro schema to common ones. An invalid logical type counts as none.</summary>
@@ -23,22 +26,67 @@ internal sealed class AvroWalker : DatumWalker
     private readonly HashSet<AvroType> _path = [];
     private readonly AvroNode _root;
     private readonly bool _isRaw;
+    private ReadOnlyMemory<byte> _datum;
 
     public AvroWalker(AvroType root, bool isRaw) => (_root, _isRaw) = (NodeOf("value", root, 0), isRaw);
 
     public override DataType Type => _root;
 
-    private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
+    /// <summary>Hands over bytes or text. A decimal that is stored as bytes lacks its scale, so it is kept.</summary>
+    public void HandBytes(AvroNode node, ReadOnlySpan<byte> bytes, ValueSink sink)
     {
-        if (_isRaw)
+        if (node.Kind == DataKind.Decimal)
         {
-            AvroReader.WalkBytes(_root, datum.Span, sink);
+            sink.Digits(bytes, node.Scale, node);
+            return;
         }
-        else
+
+        sink.Bytes(bytes);
+        if (node.Source.Logical is { IsDecimal: true } logical
+            && (ConnectRow is null || node.Connect is not { IsDecimal: true }))
         {
-            AvroReader.Walk(this, _root, datum.Span, sink);
+            KeepText(node, logical.TextOf(bytes) ?? throw new SchemaException(
+                $"the decimal is invalid, or has more than {Written.MaxDigits} digits"));
         }
     }
+
+    /// <summary>Hands over a whole number, a date or a time.</summary>
+    public void HandNumber(AvroNode node, long number, ValueSink sink)
+    {
+        switch (node)
+        {
+            case { Kind: DataKind.Int or DataKind.Long }: sink.Number(number); break;
+            case { Unit: not 0 }: sink.Time(node.Kind, Math.BigMul(number, node.Unit)); break;
+            case var _ when number % 1000 == 0: sink.Number(number / 1000); break;
+            default:
+                sink.Number((number / 1000) - (number < 0 ? 1 : 0));
+                KeepNumber(node, number);
+                break;
+        }
+    }
+
+    private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
+    {
+        _datum = datum;
+        try
+        {
+            if (_isRaw)
+            {
+                HandBytes(_root, datum.Span, sink);
+            }
+            else
+            {
+                AvroReader.Walk(this, _root, datum.Span, sink);
+            }
+        }
+        finally
+        {
+            _datum = default;
+        }
+    }
+
+    private protected override string KeyOf(DataType map) =>
+        AvroReader.ReadText(_datum.Span[^((AvroNode)map).EntryBytesLeft..]);
 
     private static AvroNode ScalarOf(string name, AvroType type)
     {

@@ -45,7 +45,7 @@ public sealed class ChangeWalker : DatumWalker
             others[before] = _before;
         }
 
-        _envelope = new(after, operation, LogicalValues.OfParts(row, mayBeText), others);
+        _envelope = new(after, operation, LogicalValues.OfRow(events, row, mayBeText), others);
     }
 
     /// <inheritdoc/>
@@ -63,8 +63,7 @@ public sealed class ChangeWalker : DatumWalker
     /// <summary>Whether the last event had a row <c>before</c>. Only known for rows with such fields.</summary>
     public bool HasOldRow => _before.HasBegun;
 
-    /// <summary>The values of the last row that do not fit their columns.</summary>
-    public override RestValues Rest => _envelope.Row.Rest;
+    private protected override DatumWalker Reader => _events;
 
     /// <summary>Makes the walker for all data with a result of <see cref="SchemaFormats.KeyOf"/>.</summary>
     /// <exception cref="SchemaException">The type is no change event.</exception>
@@ -87,7 +86,6 @@ public sealed class ChangeWalker : DatumWalker
     {
         (_envelope.Row.Target, _envelope.Row.HasBegun, _envelope.Operation) = (sink, false, _defaultOperation);
         _before.HasBegun = false;
-        Rest.Clear();
         _events.Walk(datum, isFramed, _envelope);
     }
 

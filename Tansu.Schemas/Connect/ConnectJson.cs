@@ -24,6 +24,9 @@ public readonly record struct ConnectJson(JsonElement Schema, JsonElement Payloa
     /// <summary>The field <c>after</c> of a change event; undefined if it has none.</summary>
     public JsonElement After => MemberOf(Payload, "after");
 
+    /// <summary>The name of the schema; empty if it has none.</summary>
+    public string TypeName => WordOf(Schema, "name");
+
     /// <summary>Whether the schema is that of a struct, so that the envelope is certainly Connect's.</summary>
     public bool HasStructSchema => WordOf(Schema, "type") == "struct"
         && MemberOf(Schema, "fields").ValueKind == JsonValueKind.Array;

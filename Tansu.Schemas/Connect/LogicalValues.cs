@@ -1,5 +1,4 @@
 using System.Buffers.Text;
-using System.Globalization;
 using System.Numerics;
 using System.Text;
 using Tansu.Schemas.Json;
@@ -9,15 +8,15 @@ namespace Tansu.Schemas.Connect;
 
 /// <summary>
 /// Passes values on to another sink. Logical types of Debezium and Kafka Connect become dates, times and decimals.
-/// A value that does not fit its column goes to <see cref="Rest"/>, and never fails its row.
+/// A value that does not fit its column goes to the walker's rest, and never fails its row.
 /// </summary>
 internal class LogicalValues(DataType type, params LogicalValues[] parts) : ValueSink
 {
     public const string Debezium = "io.debezium.time.", Connect = "org.apache.kafka.connect.data.";
     public const long Milli = 1_000_000, Micro = 1000, Nano = 1;
 
-    private LogicalValues? _parent;
-    private int _elements;
+    private DatumWalker _reader = null!;
+    private DataType _source = null!;
 
     /// <summary>The type of the values that the target gets.</summary>
     public DataType Type => type;
@@ -27,21 +26,15 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
     /// <summary>Whether a struct, a list or a map has begun since this was reset.</summary>
     public bool HasBegun { get; set; }
 
-    /// <summary>The values of the whole row that do not fit their columns.</summary>
-    public RestValues Rest => field ??= _parent?.Rest ?? new();
-
-    private IEnumerable<string> Path => _parent?.Path.Append(_parent.Type.Kind == DataKind.Struct
-        ? Type.Name
-        : (_parent._elements - 1).ToString(CultureInfo.InvariantCulture)) ?? [];
-
-    /// <summary>The sink for a struct, a list or a map.</summary>
-    /// <param name="source">The type.</param>
+    /// <summary>Makes the sink for the struct of a reader's data that becomes the row.</summary>
+    /// <param name="reader">The walker that decodes the data.</param>
+    /// <param name="row">The type.</param>
     /// <param name="mayBeText">Whether decimals of over 38 digits may become text, by the name of a part.</param>
-    public static LogicalValues OfParts(DataType source, Func<string, bool> mayBeText)
+    public static LogicalValues OfRow(DatumWalker reader, DataType row, Func<string, bool> mayBeText)
     {
-        var inner = Array.ConvertAll(source.Parts, part => Of(part, mayBeText(part.Name)));
-        var whole = new LogicalValues(new(source.Name, source.Kind, Array.ConvertAll(inner, part => part.Type)), inner);
-        Array.ForEach(inner, part => part._parent = whole);
+        reader.ConnectRow = row;
+        var whole = OfParts(row, mayBeText);
+        whole.Attach(reader, row);
         return whole;
     }
 
@@ -72,13 +65,11 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
     public override void Begin()
     {
         HasBegun = true;
-        _elements = 0;
         Target.Begin();
     }
 
     public override ValueSink Part(int index)
     {
-        _elements += index == 0 ? 1 : 0;
         parts[index].Target = Target.Part(index);
         return parts[index];
     }
@@ -105,7 +96,13 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
     }
 
     internal override void Unfit(ReadOnlySpan<byte> json, string reason) =>
-        Keep(_parent is null ? throw new SchemaException(reason) : json);
+        Keep(_source == _reader.ConnectRow ? throw new SchemaException(reason) : json);
+
+    private static LogicalValues OfParts(DataType source, Func<string, bool> mayBeText)
+    {
+        var inner = Array.ConvertAll(source.Parts, part => Of(part, mayBeText(part.Name)));
+        return new(new(source.Name, source.Kind, Array.ConvertAll(inner, part => part.Type)), inner);
+    }
 
     private static LogicalValues Of(DataType source, bool mayBeText) => source switch
     {
@@ -137,6 +134,16 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
     private static byte[] Quoted(ReadOnlySpan<byte> utf8) =>
         Encoding.UTF8.GetBytes(JsonText.Quote(Encoding.UTF8.GetString(utf8)));
 
+    private void Attach(DatumWalker reader, DataType source)
+    {
+        _reader = reader;
+        _source = source;
+        for (var index = 0; index < parts.Length; index++)
+        {
+            parts[index].Attach(reader, source.Parts[index]);
+        }
+    }
+
     /// <summary>Decodes base64. Any other text goes to the rest, and gives null.</summary>
     private byte[]? DecodeOrKeep(ReadOnlySpan<byte> text)
     {
@@ -151,7 +158,7 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
 
     private void Keep(ReadOnlySpan<byte> json)
     {
-        Rest.Add(Path, json);
+        _reader.Keep(_source, json, isUnfit: true);
         Target.Null();
     }
 
@@ -180,7 +187,7 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
         var nearest = Nearest(value);
         if (nearest != value)
         {
-            Rest.Add(Path, Encoding.ASCII.GetBytes(sent.ToString(CultureInfo.InvariantCulture)));
+            _reader.KeepNumber(_source, sent, isUnfit: true);
         }
 
         Target.Number(nearest);
@@ -193,6 +200,11 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
         {
             var (whole, rest) = Int128.DivRem(Math.BigMul(value, unitNanos), Micro);
             Clamp(IsInfinite(value) ? Nearest(value) : whole - (rest < 0 ? 1 : 0), value);
+            if (rest != 0 && !IsInfinite(value))
+            {
+                var text = Type.Kind == DataKind.Long ? Written.TimeText(value) : Written.TimestampText(value);
+                _reader.KeepText(_source, text ?? $"{value}");
+            }
         }
 
         /// <summary>Whether a number means PostgreSQL's infinity or -infinity in some version of Debezium.</summary>
@@ -205,16 +217,21 @@ internal class LogicalValues(DataType type, params LogicalValues[] parts) : Valu
     {
         public override void Bytes(ReadOnlySpan<byte> value)
         {
-            if (PlainJson.InstantOf(value) is { } instant)
+            if (PlainJson.TimeOf(value) is { HasZone: true } time)
             {
-                Target.Number(instant);
+                Target.Number(time.Micros);
+                if (time.IsCut)
+                {
+                    _reader.Keep(_source, Quoted(value));
+                }
+
                 return;
             }
 
             var text = Encoding.UTF8.GetString(value);
             if (text is not ("infinity" or "-infinity"))
             {
-                Rest.Add(Path, Quoted(value));
+                _reader.Keep(_source, Quoted(value), isUnfit: true);
             }
 
             switch (text)

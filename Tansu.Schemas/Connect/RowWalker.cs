@@ -22,15 +22,14 @@ public sealed class RowWalker : DatumWalker
     {
         _payloads = payloads;
         _row = _payloads.Type.Kind == DataKind.Struct
-            ? LogicalValues.OfParts(_payloads.Type, mayBeText)
+            ? LogicalValues.OfRow(_payloads, _payloads.Type, mayBeText)
             : throw new SchemaException("the \"schema\" field does not describe a struct");
     }
 
     /// <inheritdoc/>
     public override DataType Type => _row.Type;
 
-    /// <inheritdoc/>
-    public override RestValues Rest => _row.Rest;
+    private protected override DatumWalker Reader => _payloads;
 
     /// <summary>Like <see cref="SchemaFormats.WalkerOf"/>, but applies Connect's types if the schema has any.</summary>
     public static DatumWalker Of(Schema schema, object key, Func<string, bool> mayBeText)
@@ -48,7 +47,6 @@ public sealed class RowWalker : DatumWalker
     private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
     {
         _row.Target = sink;
-        Rest.Clear();
         _payloads.Walk(datum, isFramed, _row);
     }
 }

@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Globalization;
 using System.Runtime.InteropServices;
-using System.Text;
 using System.Text.Json;
 
 namespace Tansu.Schemas.Json;
@@ -57,20 +56,18 @@ public static class JsonReals
         return null;
     }
 
-    /// <summary>Whether a finite double has lost digits of the JSON number that it was read from.</summary>
+    /// <summary>Whether a finite double, printed in the shortest way, is another number than its JSON text.</summary>
     public static bool IsRounded(ReadOnlySpan<byte> text, double real)
     {
-        Span<byte> shortest = stackalloc byte[32];
-        if ((text.Length <= SafeDigits && (double.IsNormal(real) || !text.ContainsAny("eE"u8)))
-            || (real.TryFormat(shortest, out var length, default, CultureInfo.InvariantCulture)
-                && text.SequenceEqual(shortest[..length])))
+        if (text.Length <= SafeDigits && (double.IsNormal(real) || !text.ContainsAny("eE"u8)))
         {
             return false;
         }
 
-        // Some programs print more digits of a double than they need to.
-        var (_, digits, _) = ExactNumber.Of(text);
-        var printed = real.ToString($"E{Math.Clamp(digits.Length - 1, 0, 99)}", CultureInfo.InvariantCulture);
-        return ExactNumber.Of(Encoding.ASCII.GetBytes(printed)).Digits != digits;
+        // Readers disagree on the last digits of such a double, so each large id counts as rounded.
+        Span<byte> shortest = stackalloc byte[32];
+        real.TryFormat(shortest, out var length, default, CultureInfo.InvariantCulture);
+        return (Math.Abs(real) > 1L << 53 && !text.ContainsAny(".eE"u8))
+            || (!text.SequenceEqual(shortest[..length]) && ExactNumber.Of(text) != ExactNumber.Of(shortest[..length]));
     }
 }

@@ -6,13 +6,12 @@ using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Json;
 
-/// <summary>Hands the values of a JSON text to a sink. Properties that the schema does not name are left out.</summary>
+/// <summary>Hands the values of a JSON text to a sink. A valid datum always keeps its row.</summary>
 internal sealed partial class JsonWalker : DatumWalker
 {
     /// <summary>The schema that checks each datum; null for Kafka Connect, whose decimals may not fit.</summary>
     private readonly JsonSchema? _schema;
     private readonly Node _root;
-    private readonly RestValues _rest = new();
 
     public JsonWalker(JsonSchema? schema, Rules rules)
     {
@@ -22,15 +21,15 @@ internal sealed partial class JsonWalker : DatumWalker
 
     public override DataType Type => _root;
 
-    public override RestValues Rest => _rest;
-
     private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
     {
-        _rest.Clear();
         using var document = _schema?.Checked(datum) ?? PlainJson.Parse(datum)
             ?? throw new SchemaException("the bytes are not JSON");
         Value(_root, document.RootElement, sink);
     }
+
+    private protected override string KeyOf(DataType map) =>
+        JsonText.Decode(JsonMarshal.GetRawUtf8PropertyName(((Node)map).Entry));
 
     /// <summary>A JSON number in units of a scale; null if it has too many digits.</summary>
     private static Int128? Unscaled(JsonElement value, int scale)
@@ -38,20 +37,6 @@ internal sealed partial class JsonWalker : DatumWalker
         var (sign, digits, exponent) = ExactNumber.Of(JsonMarshal.GetRawUtf8Value(value));
         Int128? number = Int128.TryParse($"0{digits}", CultureInfo.InvariantCulture, out var all) ? sign * all : null;
         return Decimals.TryShift(number, exponent + scale, Decimals.MaxPrecision);
-    }
-
-    private static long TimeOf(DataKind kind, JsonElement value)
-    {
-        // A time without an offset is UTC, whatever the broker's zone is. Half a surrogate pair would throw.
-        var text = JsonText.Raw(value);
-        if (text.IndexOf("\\uD"u8) >= 0 || text.IndexOf("\\ud"u8) >= 0 || !value.TryGetDateTime(out var time))
-        {
-            throw new SchemaException("the string is not an RFC 3339 date or time");
-        }
-
-        time = time.Kind == DateTimeKind.Local && value.TryGetDateTimeOffset(out var zoned) ? zoned.UtcDateTime : time;
-        var unit = kind == DataKind.Date ? TimeSpan.TicksPerDay : TimeSpan.TicksPerMicrosecond;
-        return (time.Ticks / unit) - (DateTime.UnixEpoch.Ticks / unit);
     }
 
     private void Value(Node node, JsonElement value, ValueSink sink)
@@ -71,25 +56,32 @@ internal sealed partial class JsonWalker : DatumWalker
                 sink.Number(value.ValueKind == JsonValueKind.True ? 1 : 0);
                 break;
             case (DataKind.Long, JsonValueKind.Number):
-                Integer(node, value, sink);
+                if ((value.TryGetInt64(out var small) ? small : Unscaled(value, 0)) is not { } number
+                    || !sink.TryInteger(number))
+                {
+                    Unfit(node, value, sink);
+                }
+
                 break;
             case (DataKind.Double, JsonValueKind.Number):
-                sink.Real(double.Parse(JsonMarshal.GetRawUtf8Value(value), CultureInfo.InvariantCulture));
+                Real(node, value, sink);
                 break;
             case (DataKind.Double, JsonValueKind.String) when _schema is null
                 && double.TryParse(JsonText.Raw(value), CultureInfo.InvariantCulture, out var unusual):
                 // Kafka Connect writes NaN and the infinities as strings.
                 sink.Real(unusual);
                 break;
-            case (DataKind.Decimal, JsonValueKind.Number):
-                sink.Unscaled(Unscaled(value, node.Scale)
-                    ?? throw new SchemaException("the number has more digits than its column allows"));
+            case (DataKind.Decimal, JsonValueKind.Number) when Unscaled(value, node.Scale) is { } unscaled:
+                sink.Unscaled(unscaled);
                 break;
-            case (DataKind.Date or DataKind.Timestamp, JsonValueKind.String):
-                sink.Number(TimeOf(node.Kind, value));
+            case (DataKind.Date or DataKind.Timestamp, JsonValueKind.String)
+                when PlainJson.TimeOf(PlainJson.TextOf(value)) is { } time:
+                Time(node, value, time, sink);
                 break;
             case (DataKind.Text, JsonValueKind.String):
-                Text(JsonText.Raw(value), sink);
+                var text = PlainJson.TextOf(value);
+                sink.Bytes(text);
+                KeepIf(PlainJson.IsReplaced(value, text), node, value);
                 break;
             case (DataKind.Struct, JsonValueKind.Object):
                 Properties(node, value, sink);
@@ -110,7 +102,7 @@ internal sealed partial class JsonWalker : DatumWalker
                 foreach (var entry in value.EnumerateObject())
                 {
                     node.Entry = entry;
-                    Text(JsonMarshal.GetRawUtf8PropertyName(entry), sink.Part(0));
+                    sink.Part(0).Bytes(PlainJson.Unescape(JsonMarshal.GetRawUtf8PropertyName(entry)));
                     Value(node.Nodes[1], entry.Value, sink.Part(1));
                 }
 
@@ -118,39 +110,52 @@ internal sealed partial class JsonWalker : DatumWalker
                 sink.End();
                 break;
             default:
-                sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the value's type does not match the schema");
+                Unfit(node, value, sink);
                 break;
         }
     }
 
-    /// <summary>Hands over an integer that may exceed its column. The record is valid, so it keeps its row.</summary>
-    private void Integer(Node node, JsonElement value, ValueSink sink)
+    private void Unfit(Node node, JsonElement value, ValueSink sink)
     {
-        if ((value.TryGetInt64(out var small) ? small : Unscaled(value, 0)) is { } number && sink.TryInteger(number))
+        if (_schema is null || (node == _root && node.Kind == DataKind.Struct))
         {
+            sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the value's type does not match the schema");
             return;
         }
 
-        if (!node.MayOverflow)
-        {
-            sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the number is not a 64-bit integer");
-            return;
-        }
-
-        _rest.Add(node.Path, JsonMarshal.GetRawUtf8Value(value));
+        Keep(node, JsonMarshal.GetRawUtf8Value(value), isUnfit: true);
         sink.Null();
     }
 
-    private void Text(ReadOnlySpan<byte> raw, ValueSink sink)
+    private void KeepIf(bool isInexact, Node node, JsonElement value)
     {
-        if (raw.Contains((byte)'\\'))
+        if (isInexact)
         {
-            Hand(JsonText.Decode(raw), sink);
+            Keep(node, JsonMarshal.GetRawUtf8Value(value));
         }
-        else
+    }
+
+    private void Real(Node node, JsonElement value, ValueSink sink)
+    {
+        var text = JsonMarshal.GetRawUtf8Value(value);
+        var real = double.Parse(text, CultureInfo.InvariantCulture);
+        if (!double.IsFinite(real))
         {
-            sink.Bytes(raw);
+            Unfit(node, value, sink);
+            return;
         }
+
+        // Kafka Connect's fractions were doubles already, though Java may print them with a digit too many.
+        sink.Real(real);
+        KeepIf((_schema is not null || !text.Contains((byte)'.')) && JsonReals.IsRounded(text, real), node, value);
+    }
+
+    private void Time(Node node, JsonElement value, ParsedTime time, ValueSink sink)
+    {
+        var unit = node.Kind == DataKind.Date ? TimeSpan.MicrosecondsPerDay : 1;
+        var (whole, remainder) = Math.DivRem(time.Micros, unit);
+        sink.Number(whole - (remainder < 0 ? 1 : 0));
+        KeepIf(time.IsCut || remainder != 0, node, value);
     }
 
     // The last value of a name wins. Properties mostly come in the schema's order, which saves the search.
@@ -168,6 +173,10 @@ internal sealed partial class JsonWalker : DatumWalker
             {
                 (found[index], next) = (property.Value, index + 1);
             }
+            else if (property.Value.ValueKind != JsonValueKind.Null)
+            {
+                Keep(node, JsonMarshal.GetRawUtf8Value(property.Value), JsonText.Decode(name));
+            }
         }
 
         sink.Begin();
@@ -179,31 +188,12 @@ internal sealed partial class JsonWalker : DatumWalker
         sink.End();
     }
 
-    private sealed class Node : DataType
+    private sealed class Node(string name, DataKind kind, params Node[] parts) : DataType(name, kind, parts)
     {
-        private Node? _parent;
-
-        public Node(string name, DataKind kind, params Node[] parts) : base(name, kind, parts)
-        {
-            Nodes = parts;
-            Array.ForEach(parts, part => part._parent = this);
-        }
-
-        public Node[] Nodes { get; }
-
-        /// <summary>The position in the list that is being read.</summary>
-        public int ElementIndex { get; set; }
+        public Node[] Nodes => parts;
 
         /// <summary>The entry of the map that is being read.</summary>
         public JsonProperty Entry { get; set; }
-
-        /// <summary>The names and indexes that lead to the value that is being read.</summary>
-        public IEnumerable<string> Path => _parent?.Path.Append(_parent.Kind switch
-        {
-            DataKind.List => _parent.ElementIndex.ToString(CultureInfo.InvariantCulture),
-            DataKind.Map => JsonText.Decode(JsonMarshal.GetRawUtf8PropertyName(_parent.Entry)),
-            _ => Name,
-        }) ?? [];
 
         public Dictionary<string, int> Positions =>
             field ??= Nodes.Index().ToDictionary(part => part.Item.Name, part => part.Index);

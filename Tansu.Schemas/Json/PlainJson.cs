@@ -32,14 +32,51 @@ public static class PlainJson
     public static ReadOnlySpan<byte> TextOf(JsonElement text) => Unescape(JsonText.Raw(text));
 
     /// <summary>The microseconds since 1970 of a time with its zone as in RFC 3339; null for any other text.</summary>
-    public static long? InstantOf(ReadOnlySpan<byte> text)
+    public static long? InstantOf(ReadOnlySpan<byte> text) =>
+        TimeOf(text) is { HasZone: true } time ? time.Micros : null;
+
+    /// <summary>Reads a date, with or without a time and a zone; null outside the years 1 to 9999.</summary>
+    public static ParsedTime? TimeOf(ReadOnlySpan<byte> text)
     {
-        Span<char> letters = stackalloc char[40];
-        return Encoding.UTF8.TryGetChars(text, letters, out var length)
-            && Written.Timestamp(letters[..length], hasZone: true) is { } nanos
-            && (long)((nanos / 1000) - (nanos % 1000 < 0 ? 1 : 0)) is var instant
-                and >= DatumWalker.FirstInstant and <= DatumWalker.LastInstant
-            ? instant
+        // The positions in 2026-01-31T12:30:45.123456789.
+        const int Clock = 11, Second = 17, Point = 19, Nanos = 26;
+        Span<char> letters = stackalloc char[64];
+        if (!Encoding.UTF8.TryGetChars(text, letters, out var length))
+        {
+            return null;
+        }
+
+        letters = letters[..length];
+        var isCut = length >= Point && letters[(Second - 1)..Point] is ":60";
+        if (isCut)
+        {
+            // No table has leap seconds.
+            "59".CopyTo(letters[Second..]);
+        }
+
+        var hasFraction = length > Point && letters[Point] == '.';
+        for (var at = Point + 1; hasFraction && at < length && char.IsAsciiDigit(letters[at]); at++)
+        {
+            isCut |= at >= Nanos && letters[at] != '0';
+            letters[at] = at >= Nanos ? '0' : letters[at];
+        }
+
+        var hasZone = length > Clock && letters[Clock..].ContainsAny("Zz+-");
+        var micros = length < Clock
+            ? Written.Days(letters) * TimeSpan.MicrosecondsPerDay
+            : (long?)(Written.Timestamp(letters, hasZone) / 1000);
+        return micros is >= DatumWalker.FirstInstant and <= DatumWalker.LastInstant
+            ? new(micros.Value, hasZone, isCut)
             : null;
     }
+
+    /// <summary>Whether a string may have lost half a surrogate pair, by its result of <see cref="TextOf"/>.</summary>
+    public static bool IsReplaced(JsonElement value, ReadOnlySpan<byte> text) =>
+        text.Length != JsonText.Raw(value).Length && text.IndexOf("\uFFFD"u8) >= 0;
 }
+
+/// <summary>A time as a table stores it.</summary>
+/// <param name="Micros">The microseconds since 1970. A time without a zone counts as UTC.</param>
+/// <param name="HasZone">Whether the text has a zone.</param>
+/// <param name="IsCut">Whether the text has a finer fraction or a leap second.</param>
+public readonly record struct ParsedTime(long Micros, bool HasZone, bool IsCut);

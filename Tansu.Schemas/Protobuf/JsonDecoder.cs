@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Unicode;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Protobuf;
@@ -14,10 +15,14 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
     /// <summary>Whether absent fields without presence are written too, as 0, false or the like.</summary>
     public bool WritesZeros { get; init; }
 
+    /// <summary>Whether unknown fields are written too, and a string that is not UTF-8 is rejected.</summary>
+    public bool IsLossless { get; init; }
+
     /// <summary>Writes a message, and its type's name if a reader cannot know that.</summary>
     public void Write(Message message, ReadOnlyMemory<byte> bytes, bool namesType = false)
     {
-        if (message.WellKnownName is { } name && WritesWellKnown(name, message, bytes))
+        var unknown = IsLossless ? UnknownFields.Of(message, bytes) : null;
+        if (unknown is not { Count: > 0 } && message.WellKnownName is { } name && WritesWellKnown(name, message, bytes))
         {
             return;
         }
@@ -39,6 +44,12 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
         if (written is not null)
         {
             WriteZeros(message, written);
+        }
+
+        foreach (var values in unknown ?? Enumerable.Empty<IGrouping<string, Item>>())
+        {
+            json.WritePropertyName(values.Key);
+            UnknownFields.Write(values, json);
         }
 
         json.WriteEndObject();
@@ -146,6 +157,8 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
             case FieldType.Message or FieldType.Group:
                 Write(field.Message!, item.Bytes);
                 break;
+            case FieldType.String when IsLossless && !Utf8.IsValid(item.Bytes.Span):
+                throw new SchemaException("a string is not UTF-8");
             case FieldType.String:
                 json.WriteText(item.Bytes.Span);
                 break;

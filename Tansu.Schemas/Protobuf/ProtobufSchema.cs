@@ -119,6 +119,9 @@ internal sealed class ProtobufSchema : Schema
         }
     }
 
+    internal override void DecodeForTable(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json) =>
+        Decode(datum, isFramed, new JsonDecoder(json) { IsLossless = true });
+
     // Without a name, the first message is meant.
     private static Message? Find(Container container, string? name, List<int> indexes)
     {

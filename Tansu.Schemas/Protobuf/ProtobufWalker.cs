@@ -29,6 +29,15 @@ internal sealed class ProtobufWalker : DatumWalker
         Value(_root, new(1, WireType.Bytes, 0, datum[start..]), sink);
     }
 
+    private protected override string KeyOf(DataType map)
+    {
+        var node = (ProtobufNode)map;
+        var (field, key) = (node.Nodes[0].Source, node.Found[0]);
+        return field.Type == FieldType.String ? key.Text : Scalars.TextOf(field, key.Value);
+    }
+
+    private protected override string JsonNameOf(string field) => Field.CamelCase(field);
+
     /// <summary>The last value of a field of a built-in message.</summary>
     private static Item Last(ReadOnlyMemory<byte> bytes, int number)
     {
@@ -60,6 +69,20 @@ internal sealed class ProtobufWalker : DatumWalker
 
         at += (int)value;
         return new((int)(tag >> 3), WireType.Bytes, 0, bytes.Slice(at - (int)value, (int)value));
+    }
+
+    private static bool HasUnknown(Message message, ReadOnlyMemory<byte> bytes)
+    {
+        var span = bytes.Span;
+        for (var at = 0; at < span.Length;)
+        {
+            if (message.Find(Next(bytes, span, ref at).Number) is null)
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
     private ProtobufNode NodeOf(Field field, int depth)
@@ -110,12 +133,27 @@ internal sealed class ProtobufWalker : DatumWalker
         else if (node.IsJson)
         {
             using var json = Buffer.Begin();
-            new JsonDecoder(json).Write(message, item.Bytes);
+            new JsonDecoder(json) { IsLossless = true }.Write(message, item.Bytes);
             Buffer.End(json, sink);
         }
         else
         {
             BuiltInValue(node, message, item.Bytes, sink);
+            if (HasUnknown(message, item.Bytes))
+            {
+                KeepUnknown(node, item.Bytes);
+            }
+        }
+    }
+
+    private void KeepUnknown(ProtobufNode node, ReadOnlyMemory<byte> bytes)
+    {
+        foreach (var values in UnknownFields.Of(node.Source.Message!, bytes))
+        {
+            using var json = Buffer.Begin();
+            UnknownFields.Write(values, json);
+            json.Flush();
+            Keep(node, Buffer.Written.Span, values.Key);
         }
     }
 
@@ -161,12 +199,14 @@ internal sealed class ProtobufWalker : DatumWalker
         var found = node.Found;
         var span = bytes.Span;
         Dictionary<int, ArrayBufferWriter<byte>>? merged = null;
+        var hasUnknown = false;
         for (var at = 0; at < bytes.Length;)
         {
             var item = Next(bytes, span, ref at);
             var index = node.PositionOf(item.Number);
             if (index < 0)
             {
+                hasUnknown = true;
                 continue;
             }
 
@@ -194,12 +234,19 @@ internal sealed class ProtobufWalker : DatumWalker
 
             found[index] = item;
         }
+
+        // Protobuf itself discards the unknown fields of a map's entry.
+        if (hasUnknown && node.Kind == DataKind.Struct)
+        {
+            KeepUnknown(node, bytes);
+        }
     }
 
     private void Elements(ProtobufNode node, in Item item, bool isFirst, ValueSink sink)
     {
         if (isFirst)
         {
+            node.ElementIndex = 0;
             sink.Begin();
         }
 
@@ -210,6 +257,7 @@ internal sealed class ProtobufWalker : DatumWalker
         else if (item.Wire == node.Source.Wire)
         {
             Value(node.Nodes[0], item, sink.Part(0));
+            node.ElementIndex++;
         }
         else
         {
@@ -257,6 +305,21 @@ internal sealed class ProtobufWalker : DatumWalker
         }
     }
 
+    private void Time(ProtobufNode node, long seconds, int nanos, ValueSink sink)
+    {
+        sink.Time(node.Kind, Math.BigMul(seconds, 1_000_000) + (nanos / 1000));
+        if (nanos % 1000 == 0)
+        {
+            return;
+        }
+
+        var exact = Math.BigMul(seconds, Written.NanosPerSecond) + nanos;
+        if ((node.Kind == DataKind.Time ? Written.TimeText(exact) : Written.TimestampText(exact)) is { } text)
+        {
+            KeepText(node, node.Kind == DataKind.Time ? text : text + "Z");
+        }
+    }
+
     private void BuiltInValue(ProtobufNode node, Message message, ReadOnlyMemory<byte> bytes, ValueSink sink)
     {
         int Part(int number) => (int)Last(bytes, number).Value;
@@ -265,11 +328,10 @@ internal sealed class ProtobufWalker : DatumWalker
         switch (node.Kind)
         {
             case DataKind.Timestamp:
-                sink.Time(node.Kind, Math.BigMul((long)first.Value, 1_000_000) + (Part(2) / 1000));
+                Time(node, (long)first.Value, Part(2), sink);
                 break;
             case DataKind.Time:
-                var seconds = (Part(1) * 3600L) + (Part(2) * 60L) + Part(3);
-                sink.Time(node.Kind, Math.BigMul(seconds, 1_000_000) + (Part(4) / 1000));
+                Time(node, (Part(1) * 3600L) + (Part(2) * 60L) + Part(3), Part(4), sink);
                 break;
             case DataKind.Date when bytes.IsEmpty:
                 sink.Null();

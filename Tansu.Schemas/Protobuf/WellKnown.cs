@@ -34,7 +34,17 @@ internal static class WellKnown
     /// <summary>Reads the text of a Timestamp or Duration; null if it is invalid.</summary>
     public static (long Seconds, int Nanos)? TimeOf(string name, string text)
     {
-        // The parsers of .NET keep only seven digits of a second.
+        if (name == "Timestamp")
+        {
+            if (Written.Timestamp(text, hasZone: true) is not { } time)
+            {
+                return null;
+            }
+
+            var (whole, fraction) = Int128.DivRem(time - ((Int128)FirstSecond * Billion), Billion);
+            return fraction < 0 ? null : ((long)whole + FirstSecond, (int)fraction);
+        }
+
         var nanos = 0;
         if (text.IndexOf('.', StringComparison.Ordinal) is >= 0 and var dot)
         {
@@ -46,14 +56,6 @@ internal static class WellKnown
 
             nanos = int.Parse(text.Substring(dot + 1, digits).PadRight(9, '0'), Invariant);
             text = text.Remove(dot, digits + 1);
-        }
-
-        if (name == "Timestamp")
-        {
-            text = text.EndsWith('Z') ? text[..^1] + "+00:00" : text;
-            return DateTimeOffset.TryParseExact(text, TimeFormat + "zzz", Invariant, DateTimeStyles.None, out var time)
-                ? (time.ToUnixTimeSeconds(), nanos)
-                : null;
         }
 
         return text.EndsWith('s')

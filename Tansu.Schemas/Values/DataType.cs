@@ -32,4 +32,7 @@ public class DataType(string name, DataKind kind, params DataType[] parts)
 
     /// <summary>The notes of Kafka Connect on the type, which only rows from Kafka Connect heed.</summary>
     internal ConnectType? Connect { get; set; }
+
+    /// <summary>The position in the list that a walker is reading.</summary>
+    internal int ElementIndex { get; set; }
 }

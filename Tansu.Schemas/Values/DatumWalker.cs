@@ -1,3 +1,5 @@
+using System.Diagnostics;
+using System.Globalization;
 using System.Text;
 
 namespace Tansu.Schemas.Values;
@@ -19,7 +21,11 @@ public abstract class DatumWalker
     internal const long FirstDay = -719_162, EndDay = 2_932_897;
 
     private readonly byte[] _text = new byte[256];
+    private readonly RestValues _rest = new();
     private int _partsLeft = MaxParts;
+    private Dictionary<DataType, DataType>? _parents;
+    private ExcludedPaths? _excluded;
+    private ExcludingSink? _filter;
 
     private protected DatumWalker()
     {
@@ -28,22 +34,42 @@ public abstract class DatumWalker
     /// <summary>The type of the data.</summary>
     public abstract DataType Type { get; }
 
-    /// <summary>The values of the last datum that do not fit their columns; null if those fail the datum.</summary>
-    public virtual RestValues? Rest => null;
+    /// <summary>The type that a sink gets, which lacks the excluded fields.</summary>
+    public DataType KeptType => _filter is null ? Type : _filter.Type ?? new(Type.Name, DataKind.Struct);
+
+    /// <summary>The values of the last datum that the sink did not get, or not exactly.</summary>
+    public RestValues Rest => Reader._rest;
+
+    /// <summary>The struct that becomes the row, if Connect's logical types apply to the values; else null.</summary>
+    internal DataType? ConnectRow { get; set; }
 
     internal JsonBuffer Buffer { get; } = new();
 
     /// <summary>The field that is being read, for messages.</summary>
     internal DataType? Current { get; set; }
 
-    /// <summary>Hands a datum to a sink of <see cref="Type"/>.</summary>
+    /// <summary>The walker that decodes the datum.</summary>
+    private protected virtual DatumWalker Reader => this;
+
+    /// <summary>Keeps some fields from the sink and from <see cref="Rest"/>. Call it before the first datum.</summary>
+    public void Exclude(ExcludedPaths paths)
+    {
+        Reader._excluded = paths.WithJsonNames(Reader.JsonNameOf);
+        _filter = new(Type, Reader._excluded);
+    }
+
+    /// <summary>The position of a field of <see cref="Type"/> in <see cref="KeptType"/>; -1 for none.</summary>
+    public int KeptPositionOf(int field) => _filter?.Parts[field].Position ?? field;
+
+    /// <summary>Hands a datum to a sink of <see cref="KeptType"/>.</summary>
     /// <exception cref="SchemaException">The datum does not fit. The sink may have got a part of it.</exception>
     public void Walk(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
     {
         Current = null;
+        _rest.Clear();
         try
         {
-            WalkDatum(datum, isFramed, sink);
+            WalkDatum(datum, isFramed, _filter is null ? sink : Filtered(_filter, sink));
         }
         catch (SchemaException wrong) when (Current is not null && PathOf(Type) is { Length: > 0 } path)
         {
@@ -62,7 +88,7 @@ public abstract class DatumWalker
         try
         {
             using var json = Buffer.Begin();
-            schema.Decode(datum, isFramed, json);
+            schema.DecodeForTable(datum, isFramed, json);
             Buffer.End(json, sink);
         }
         finally
@@ -83,6 +109,41 @@ public abstract class DatumWalker
         _ => (long)value,
     };
 
+    /// <summary>Adds a value to <see cref="Rest"/>, unless it is excluded or outside the row.</summary>
+    /// <param name="type">The place that is being read.</param>
+    /// <param name="json">The exact value.</param>
+    /// <param name="name">The value's name in that place, if the schema does not declare it.</param>
+    /// <param name="isUnfit">Whether the value's column has null or a substitute, and not just fewer digits.</param>
+    internal void Keep(DataType type, ReadOnlySpan<byte> json, string? name = null, bool isUnfit = false)
+    {
+        List<string> path = [];
+        var excluded = _excluded;
+        if (!TryDescend(type, path, ref excluded))
+        {
+            return;
+        }
+
+        if (name is not null)
+        {
+            path.Add(name);
+            excluded = excluded?.InField(name);
+        }
+
+        if (excluded is not { IsWhole: true })
+        {
+            _rest.Add(path, excluded is null ? json : excluded.RemoveFrom(json));
+            _rest.HasUnfit |= isUnfit;
+        }
+    }
+
+    /// <summary>Keeps a text of ASCII letters that need no escapes, as a JSON string.</summary>
+    internal void KeepText(DataType type, string text, bool isUnfit = false) =>
+        Keep(type, Encoding.ASCII.GetBytes($"\"{text}\""), isUnfit: isUnfit);
+
+    /// <summary>Keeps a whole number.</summary>
+    internal void KeepNumber(DataType type, Int128 number, bool isUnfit = false) =>
+        Keep(type, Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture)), isUnfit: isUnfit);
+
     /// <summary>Hands a text to a sink. Half a surrogate pair becomes U+FFFD.</summary>
     internal void Hand(string text, ValueSink sink) =>
         sink.Bytes(Encoding.UTF8.TryGetBytes(text, _text, out var length)
@@ -98,6 +159,55 @@ public abstract class DatumWalker
     }
 
     private protected abstract void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink);
+
+    /// <summary>The key of the entry that is being read in a map.</summary>
+    private protected virtual string KeyOf(DataType map) => throw new UnreachableException();
+
+    /// <summary>The name of a field inside a value that is stored as JSON text.</summary>
+    private protected virtual string JsonNameOf(string field) => field;
+
+    private static Dictionary<DataType, DataType> ParentsIn(DataType type, Dictionary<DataType, DataType> parents)
+    {
+        foreach (var part in type.Parts)
+        {
+            parents[part] = type;
+            ParentsIn(part, parents);
+        }
+
+        return parents;
+    }
+
+    private ValueSink Filtered(ExcludingSink filter, ValueSink sink)
+    {
+        if (filter.Type is not null)
+        {
+            return filter.Over(sink, Reader._excluded);
+        }
+
+        sink.Begin();
+        sink.End();
+        return ExcludingSink.Nowhere;
+    }
+
+    /// <summary>Follows the names and indexes from the row to a place. Returns false if the row lacks it.</summary>
+    private bool TryDescend(DataType type, List<string> path, ref ExcludedPaths? excluded)
+    {
+        var row = ConnectRow ?? Type;
+        if (!(_parents ??= ParentsIn(row, [])).TryGetValue(type, out var parent))
+        {
+            return type == row;
+        }
+
+        TryDescend(parent, path, ref excluded);
+        path.Add(parent.Kind switch
+        {
+            DataKind.List => parent.ElementIndex.ToString(CultureInfo.InvariantCulture),
+            DataKind.Map => KeyOf(parent),
+            _ => type.Name,
+        });
+        excluded = parent.Kind == DataKind.List ? excluded?.InElements : excluded?.InField(path[^1]);
+        return true;
+    }
 
     private string? PathOf(DataType type) => type == Current
         ? ""

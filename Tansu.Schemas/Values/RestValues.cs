@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Runtime.InteropServices;
+using System.Text;
 using System.Text.Json;
 using Tansu.Codec.Text;
 
@@ -16,8 +17,15 @@ public sealed class RestValues
     /// <summary>Whether no value was added.</summary>
     public bool IsEmpty => _members is null;
 
+    /// <summary>Whether the column of some value has null or a substitute, and not just fewer digits.</summary>
+    public bool HasUnfit { get; internal set; }
+
     /// <summary>Begins the next row.</summary>
-    public void Clear() => _members = null;
+    public void Clear()
+    {
+        _members = null;
+        HasUnfit = false;
+    }
 
     /// <summary>Adds a value under the fields and indexes that lead to it.</summary>
     /// <exception cref="SchemaException">The values are too large.</exception>
@@ -49,8 +57,9 @@ public sealed class RestValues
         : [.. earlier[..^1], (byte)',', .. _members!.WrittenSpan, (byte)'}'];
 
     // A schema's field may have half a surrogate pair, which the encoder rejects.
-    private static string StepOf(string field) => "/" + string.Concat(field.EnumerateRunes())
-        .Replace("~", "~0", StringComparison.Ordinal).Replace("/", "~1", StringComparison.Ordinal);
+    private static string StepOf(string field) => "/"
+        + (Ascii.IsValid(field) ? field : string.Concat(field.EnumerateRunes()))
+            .Replace("~", "~0", StringComparison.Ordinal).Replace("/", "~1", StringComparison.Ordinal);
 
     private static ReadOnlySpan<byte> Encode(string pointer) =>
         JsonEncodedText.Encode(pointer, JsonOutput.Relaxed.Encoder).EncodedUtf8Bytes;

@@ -20,8 +20,6 @@ public static class Written
 
     private static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
     private static readonly SearchValues<char> NumberLetters = SearchValues.Create("0123456789+-.eE");
-    private static readonly string[] ClockFormats = ["HH:mm:ss", "HH:mm"];
-    private static readonly string[] ZoneFormats = [@"hh\:mm", "hhmm", "hh"];
 
     /// <summary>Reads a number such as -4.50 or 1e3; null for any other text.</summary>
     public static (BigInteger Unscaled, int Scale)? Number(string text)
@@ -94,7 +92,11 @@ public static class Written
 
     /// <summary>Reads a date such as 2026-01-31; null for any other text.</summary>
     public static DateOnly? Date(ReadOnlySpan<char> text) =>
-        DateOnly.TryParseExact(text, DateFormat, Invariant, DateTimeStyles.None, out var date) ? date : null;
+        text is [_, _, _, _, '-', _, _, '-', _, _] && WholeOf(text[..4]) is >= 1 and var year
+        && WholeOf(text[5..7]) is >= 1 and <= 12 and var month
+        && WholeOf(text[8..]) is >= 1 and var day && day <= DateTime.DaysInMonth(year, month)
+            ? new DateOnly(year, month, day)
+            : null;
 
     /// <summary>Reads a date as days since 1970; null for any other text.</summary>
     public static long? Days(ReadOnlySpan<char> text) => Date(text)?.DayNumber - EpochDay;
@@ -107,19 +109,26 @@ public static class Written
     /// <summary>Reads a time of day such as 12:30 or 12:30:45.5, in nanoseconds; null for any other text.</summary>
     public static long? Time(ReadOnlySpan<char> text)
     {
-        // The parsers of .NET keep only seven digits of a second.
         var hasFraction = text is [_, _, _, _, _, _, _, _, '.', _, ..];
         var fraction = hasFraction ? text[9..].TrimEnd('0') : "";
-        return fraction.Length <= 9 && !fraction.ContainsAnyExceptInRange('0', '9')
-            && TimeOnly.TryParseExact(
-                hasFraction ? text[..8] : text, ClockFormats, Invariant, DateTimeStyles.None, out var time)
-            ? (time.Ticks * TimeSpan.NanosecondsPerTick) + long.Parse(fraction.ToString().PadRight(9, '0'), Invariant)
-            : null;
+        var seconds = (hasFraction ? text[..8] : text) switch
+        {
+            [_, _, ':', _, _] => SecondsOf(text[..2], text[3..5], ""),
+            [_, _, ':', _, _, ':', _, _] => SecondsOf(text[..2], text[3..5], text[6..8]),
+            _ => null,
+        };
+        var nanos = fraction.Length <= 9 ? WholeOf(fraction) : -1;
+        for (var digits = fraction.Length; digits < 9 && nanos > 0; digits++)
+        {
+            nanos *= 10;
+        }
+
+        return nanos < 0 ? null : (seconds * NanosPerSecond) + nanos;
     }
 
     /// <summary>Prints the nanoseconds of a day; null if the day has no such time.</summary>
     public static string? TimeText(Int128 nanos) => nanos >= 0 && nanos < NanosPerDay
-        ? new TimeOnly((long)nanos / TimeSpan.NanosecondsPerTick).ToString(ClockFormats[0], Invariant)
+        ? new TimeOnly((long)nanos / TimeSpan.NanosecondsPerTick).ToString("HH:mm:ss", Invariant)
             + Fraction((int)(nanos % NanosPerSecond))
         : null;
 
@@ -134,17 +143,17 @@ public static class Written
         }
 
         var clock = text[11..];
-        var (zone, offset) = (clock.IndexOfAny("Zz+-"), TimeSpan.Zero);
-        if (hasZone != (zone >= 0) || (hasZone && clock[zone..] is not ("Z" or "z")
-            && !(clock[zone] is '+' or '-'
-                && TimeSpan.TryParseExact(clock[(zone + 1)..], ZoneFormats, Invariant, out offset))))
+        var zone = clock.IndexOfAny("Zz+-") is >= 0 and var start ? clock[start..] : "";
+        var ahead = zone switch
         {
-            return null;
-        }
-
-        var ahead = offset.Ticks * TimeSpan.NanosecondsPerTick * (hasZone && clock[zone] == '-' ? -1 : 1);
-        return Days(text[..10]) is { } days && Time(hasZone ? clock[..zone] : clock) is { } time
-            ? ((Int128)days * NanosPerDay) + time - ahead
+            "" or "Z" or "z" => 0,
+            ['+' or '-', _, _] or ['+' or '-', _, _, _, _] => SecondsOf(zone[1..3], zone[3..], ""),
+            ['+' or '-', _, _, ':', _, _] => SecondsOf(zone[1..3], zone[4..], ""),
+            _ => null,
+        };
+        return hasZone != zone.IsEmpty && ahead is { } seconds && Days(text[..10]) is { } days
+            && Time(clock[..^zone.Length]) is { } time
+            ? ((Int128)days * NanosPerDay) + time - ((zone is ['-', ..] ? -seconds : seconds) * NanosPerSecond)
             : null;
     }
 
@@ -159,4 +168,16 @@ public static class Written
     public static string Fraction(int nanos) => nanos == 0
         ? ""
         : "." + nanos.ToString("D9", Invariant)[..(nanos % 1_000_000 == 0 ? 3 : nanos % 1000 == 0 ? 6 : 9)];
+
+    /// <summary>Reads up to nine digits. No digits are 0, and any other text is -1.</summary>
+    private static int WholeOf(ReadOnlySpan<char> digits) => digits.IsEmpty ? 0
+        : digits.ContainsAnyExceptInRange('0', '9') ? -1
+        : int.Parse(digits, NumberStyles.None, Invariant);
+
+    /// <summary>The seconds since midnight; null unless the digits are a time of day.</summary>
+    private static int? SecondsOf(ReadOnlySpan<char> hour, ReadOnlySpan<char> minute, ReadOnlySpan<char> second) =>
+        WholeOf(hour) is >= 0 and < 24 and var hours && WholeOf(minute) is >= 0 and < 60 and var minutes
+        && WholeOf(second) is >= 0 and < 60 and var seconds
+            ? (hours * 3600) + (minutes * 60) + seconds
+            : null;
 }

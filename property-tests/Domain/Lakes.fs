@@ -175,6 +175,10 @@ let tests =
             for terms in [ ""; "week(a)"; "a,b,c,d,e"; "a/b"; "day(a"; "a."; "a..b" ] do
                 Expect.stringContains (reason (withTable []) (set "tansu.lake.partition.by" terms)) "Specify none" terms
 
+            for path in [ "$.a"; "a[0].b"; "a..b"; "/" ] do
+                Expect.isError (TopicConfig.validate "tansu.lake.exclude" path) path
+
+            Expect.isOk (TopicConfig.validate "tansu.lake.exclude" "a.*.b, /c/d[0]") "two paths"
             Expect.isOk (TopicConfig.validate "tansu.lake.partition.by" "to.country, month(order.at)") "two terms"
 
         testCase "compacted topics have upserts, unless the format or the mode says otherwise"

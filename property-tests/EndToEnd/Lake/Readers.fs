@@ -67,6 +67,8 @@ let private messageOf (prefixes: byte array list) (record: JsonNode) =
         Value =
             (if isNull record["value"] then
                  null
+             elif isNull record["schema"] then
+                 bytes "value"
              else
                  Array.append prefixes[record["schema"].GetValue<int>()] (bytes "value")),
         Timestamp = Timestamp(record["timeMs"].GetValue<int64>(), TimestampType.CreateTime),
@@ -119,8 +121,21 @@ let private judge (format: string) (package: string) (readers: string list) (sig
         let report = python package "judge.py" [ lake; reader ]
         Expect.isMatch report @"^\d{3,} scans\n$" $"the report on {reader}"
 
+let private rebuild (format: string) (package: string) (reader: string) =
+    Machine.need package
+    use scratch = new Scratch()
+    let lake = $"{scratch.Path}/lake"
+    write lake format (JsonNode.Parse(python package "roundtrip.py" []).AsArray())
+    Expect.isMatch (python package "roundtrip.py" [ lake; reader ]) @"^\d{3,} records\n$" "the report"
+
 let tests =
     testList "readers of tables" [
+        testCase "random records can be rebuilt exactly from their Iceberg rows"
+        <| fun () -> rebuild "iceberg" "pyiceberg" "pyiceberg"
+
+        testCase "random records can be rebuilt exactly from their Delta rows"
+        <| fun () -> rebuild "delta" "deltalake" "pyarrow"
+
         testCase "pyiceberg and ClickHouse find the values and the matching rows of random Iceberg tables"
         <| fun () -> judge "iceberg" "pyiceberg" [ "pyiceberg"; "clickhouse" ] [ "v19.metadata.json" ]
 

@@ -73,14 +73,19 @@ let rec private show (column: Column) =
 
 /// The columns of the values.
 let columnsOf (rows: Rows) =
-    rows.Columns.All |> Seq.skip 5 |> Seq.map show |> List.ofSeq
+    rows.Columns.All
+    |> Seq.skip 5
+    |> Seq.filter (fun column -> column.Name <> "kafka_type")
+    |> Seq.map show
+    |> List.ofSeq
 
-/// The rows without the columns that every table has.
+/// The rows without their metadata columns.
 let valuesOf (rows: Rows) = [
     for row in rows.ToJson() do
         for own in TableColumns.Initial.All do
             row.Remove own.Name |> ignore
 
+        row.Remove "kafka_type" |> ignore
         row.ToJsonString()
 ]
 

@@ -79,7 +79,8 @@ let tests =
 
             expectValues rows.Rows [
                 "{'id':1,'ok':true,'_at':1000000,'value_kafka_key':'k'}"
-                "{'id':2,'later':'a\uFFFD','items':[{'n':1},null,{'tags':['x']}]}"
+                @"{'kafka_rest':'{\'/later\':\'a\\ud800\'}',"
+                + "'id':2,'later':'a\uFFFD','items':[{'n':1},null,{'tags':['x']}]}"
             ])
 
         testCase "a long becomes a double while that is exact and no file has it" (fun () ->
@@ -163,7 +164,7 @@ let tests =
                 ]
 
             let rest = string (Seq.head (rows.Rows.ToJson())).["kafka_rest"]
-            Expect.equal rest (quoted "{'/a':12345678901234567.89,'/d':1e-999}") "the rest")
+            Expect.equal rest (quoted "{'/a':12345678901234567.89,'/b':0.10000000000000001,'/d':1e-999}") "the rest")
 
         testCase "a preview counts the records that cannot be parsed" (fun () ->
             let settings =

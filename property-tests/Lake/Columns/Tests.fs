@@ -4,4 +4,9 @@ module Tansu.PropertyTests.Lake.ColumnsAndFiles
 open Expecto
 
 let tests =
-    testList "lake files" [ ColumnTests.tests; InferenceTests.tests; ParquetTests.tests ]
+    testList "lake files" [
+        ColumnTests.tests
+        ExactTests.tests
+        InferenceTests.tests
+        ParquetTests.tests
+    ]

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from random import Random
-from typing import Any
+from typing import Any, Iterable
 
 DAY = 86_400_000_000
 FIRST_DAY, LAST_DAY = -719_162, 2_932_896
@@ -91,11 +91,11 @@ def leaves_of(language: str, random: Random) -> list[Field]:
     ]
 
 
-def random_schema(language: str, random: Random, copies: int, changes: bool) -> Field:
+def random_schema(language: str, random: Random, copies: int, changes: bool, more: Iterable[Field] = ()) -> Field:
     """A record with each type so many times. With changes, its second version adds fields and widens numbers."""
     root = Field("struct", name="root")
     structs = [root]
-    leaves = [leaf for _ in range(copies) for leaf in leaves_of(language, random)]
+    leaves = [leaf for _ in range(copies) for leaf in leaves_of(language, random)] + list(more)
     random.shuffle(leaves)
     for number, leaf in enumerate(leaves):
         # Many columns get only tame values, as one odd value may cost a whole column its statistics.
@@ -232,8 +232,9 @@ def protobuf_field(of: Field, number: int, value: Any) -> bytes:
         return b"".join(protobuf_field(of.parts[0], number, item) for item in value)
     if of.kind == "map":
         return b"".join(counted(counted(key.encode(), 1) + protobuf_field(of.parts[0], 2, item)) for key, item in value)
-    if of.kind == "timestamp":
-        return counted(b"\x08" + varint(value // 10**6 % 2**64) + b"\x10" + varint(value % 10**6 * 1000))
+    if of.kind in ("timestamp", "nanos"):
+        seconds, nanos = divmod(value * (1 if of.kind == "nanos" else 1000), 10**9)
+        return counted(b"\x08" + varint(seconds % 2**64) + b"\x10" + varint(nanos))
     if of.kind in ("string", "binary"):
         return counted(value.encode() if of.kind == "string" else value)
     if layout := {"float": "<f", "double": "<d", "sfixed32": "<i"}.get(of.source):
@@ -249,6 +250,8 @@ def json_type(of: Field) -> dict[str, Any]:
         return {"type": ["array", "null"], "items": parts[0]}
     if of.kind == "map":
         return {"type": ["object", "null"], "additionalProperties": parts[0]}
+    if of.kind == "verbatim":
+        return dict(json.loads(of.source))
     if of.kind in ("date", "timestamp"):
         return {"type": ["string", "null"], "format": of.source}
     return {"type": [of.source, "null"], **({"multipleOf": 0.01} if of.kind == "decimal" else {})}
@@ -263,6 +266,8 @@ def json_text(of: Field, value: Any) -> str:
         return "[" + ",".join(json_text(of.parts[0], item) for item in value) + "]"
     if of.kind == "map":
         return "{" + ",".join(f'"{key}":{json_text(of.parts[0], item)}' for key, item in value) + "}"
+    if of.kind == "verbatim":
+        return str(value)
     if of.kind in ("date", "timestamp"):
         return f'"{typed(of, value).isoformat()}"'
     return f"{typed(of, value):f}" if of.kind == "decimal" else json.dumps(value)

@@ -105,7 +105,7 @@ let private examples () =
         time "int32" "Date" "-3", "Date", "-3"
         time "int32" "Time" "86400000", "Long", "86400000000"
         time "int64" "Timestamp" "5", "LocalTimestamp", "5000"
-        time "int64" "NanoTimestamp" "-1", "LocalTimestamp", "-1"
+        time "int64" "NanoTimestamp" "-1000", "LocalTimestamp", "-1"
         time "int64" "MicroTimestamp" "9223372036825200000", "LocalTimestamp", "253402300799999999"
         time "string" "ZonedTimestamp" "'1970-01-01T02:00:00.5+02:00'", "Timestamp", "500000"
         connect "'int64','name':'org.apache.kafka.connect.data.Timestamp'" "7", "Timestamp", "7000"

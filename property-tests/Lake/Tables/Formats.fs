@@ -100,7 +100,8 @@ let tests =
 
             Expect.stringContains
                 (string add["stats"])
-                (json "'kafka_offset':8,'kafka_timestamp':'2030-01-02T00:00:00.000Z','id':8,'region':'eu'}")
+                (json "'kafka_offset':8,'kafka_timestamp':'2030-01-02T00:00:00.000Z','id':8,'kafka_type':'Order',"
+                 + json "'region':'eu'}")
                 "the bounds")
 
         testCase "upserts and upkeep go on after the commits of pyiceberg and delta-rs" (fun () ->

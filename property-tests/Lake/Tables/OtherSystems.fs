@@ -276,7 +276,7 @@ let private engines = [
                 RecordRows(columns, Dialect.Iceberg), ColumnRig.framed schema [| 2uy |]
 
             Expect.isNull (rows.Add &record) "the problem"
-            let last = Seq.last rows.Rows.Columns.All
+            let last = rows.Rows.Columns.All[5]
             Expect.equal (last.Name, last.Kind, rows.Rows.ValuesOf(last.Id).Number 0) ("at", kind, 1000L) "the column")
 
     forSome [ Iceberg; Delta ] "only Iceberg's files have field ids, which Snowflake refuses in Delta" (fun kind ->

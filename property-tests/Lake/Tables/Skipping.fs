@@ -90,7 +90,7 @@ let tests =
 
             Expect.equal (bounds "price") [ "-0.05"; "-0.05" ] "the decimal"
             Expect.equal (bounds "born") [ "1969-12-31T23:59:59.998Z"; "1969-12-31T23:59:59.999Z" ] "the time"
-            Expect.equal (skippingColumns lake) $"{own},price,born" "the columns")
+            Expect.equal (skippingColumns lake) $"{own},price,born,kafka_type" "the columns")
 
         testCase "a column is not offered for skipping while a file has values but no bounds for it" (fun () ->
             for tame, odd in
@@ -105,17 +105,17 @@ let tests =
                 let name, _, _ = tame
                 let both field = [ field; recordOf "inner" [ field ] ]
                 commit lake (both tame)
-                Expect.equal (skippingColumns lake) $"{own},{name},inner.{name}" "with bounds"
+                Expect.equal (skippingColumns lake) $"{own},{name},inner.{name},kafka_type" "with bounds"
 
                 for field in [ odd; tame ] do
                     commit lake (both field)
-                    Expect.equal (skippingColumns lake) own $"{name} without bounds")
+                    Expect.equal (skippingColumns lake) $"{own},kafka_type" $"{name} without bounds")
 
         testCase "a column of nulls is offered, and a column that older files lack is not" (fun () ->
             let lake = Lake()
             commit lake [ ratio 1.0 ]
             commit lake [ note "a" ]
-            Expect.equal (skippingColumns lake) $"{own},ratio" "the columns")
+            Expect.equal (skippingColumns lake) $"{own},ratio,kafka_type" "the columns")
 
         testCase "the upkeep mends a table of version 0.2.0 with one commit" (fun () ->
             let lake = Lake()
@@ -130,7 +130,7 @@ let tests =
 
             for _ in 1..2 do
                 Writer(lake, Delta, settings).Maintain()
-                Expect.equal (skippingColumns lake) $"{own},note" "the columns"
+                Expect.equal (skippingColumns lake) $"{own},note,kafka_type" "the columns"
                 Expect.hasLength (commitsOf lake) 2 "the commits"
                 Expect.hasLength (rowsOf lake Delta "orders") 1 "the rows")
     ]
