@@ -158,8 +158,27 @@ type CommandLine private () =
                 Answered(Print(Help.ofCommand command))
             | Some command -> parseCommand command arguments[2..]
 
+    static let variablesOf (command: Command) =
+        match command with
+        | Print _ -> []
+        | UseCluster _ -> Variables.ofClients ()
+        | Refuse _ -> Variables.ofClients () @ Variables.ofBroker ()
+        | RunBroker _
+        | VerifyStore _
+        | DumpStore _
+        | UseStores _
+        | CheckStore _ -> Variables.ofBroker ()
+
+    // The file may be another application's, so an invalid line counts only if it may set a variable of the command.
+    static let unlessInvalid (invalid: (string * string) list) (command: Command) =
+        let known = if invalid.IsEmpty then [] else variablesOf command
+
+        match invalid |> List.tryFind (fst >> Variables.isMeantBy known) with
+        | Some(_, error) -> Refuse($"tansu: {error}", 1)
+        | None -> command
+
     // Completes a command line with the variables. A broken `.env` file does not stand in the way of the help.
-    static let settle import (names: string seq) (variable: string -> string option) dotEnvText parsed =
+    static let settle import (names: string seq) (variable: string -> string option) (dotEnvText: string) parsed =
         let tryMistake (dotEnv: Map<string, string>) (flags: Map<string, string>) (line: Invocation) =
             Seq.append names dotEnv.Keys
             |> Seq.map (fun name -> name, defaultArg (line.Lookup name) "")
@@ -169,9 +188,11 @@ type CommandLine private () =
             |> Option.map (fun reason -> Refuse($"tansu: {reason}", 2))
 
         let read (next: Map<string, string> -> Invocation -> Command) =
-            match DotEnv.parse dotEnvText with
-            | Error line -> Refuse($"tansu: {line}", 1)
-            | Ok dotEnv ->
+            if String.length dotEnvText > DotEnv.MaxCharacters then
+                Refuse($"tansu: .env has {dotEnvText.Length} characters; at most {DotEnv.MaxCharacters} are allowed", 1)
+            else
+                let dotEnv, invalid = DotEnv.read dotEnvText
+
                 // The environment takes precedence over the file. An empty variable counts as not set.
                 let merged name =
                     match variable name with
@@ -184,6 +205,7 @@ type CommandLine private () =
                     |> Map.filter (fun name _ -> (variable name).IsNone && name <> BrokerFlags.AdminPasswordVariable)
 
                 next dotEnv { Typed = []; Lookup = merged; DotEnv = missing }
+                |> unlessInvalid invalid
 
         match parsed with
         | Answered command -> command
@@ -278,18 +300,8 @@ type CommandLine private () =
     static member NearMisses
         (command: Command, names: string seq, variable: Func<string, string | null>, dotEnvText: string)
         : string list =
-        let known =
-            match command with
-            | Print _ -> []
-            | UseCluster _ -> Variables.ofClients ()
-            | Refuse _ -> Variables.ofClients () @ Variables.ofBroker ()
-            | RunBroker _
-            | VerifyStore _
-            | DumpStore _
-            | UseStores _
-            | CheckStore _ -> Variables.ofBroker ()
-
-        let dotEnv = DotEnv.parse dotEnvText |> Result.defaultValue Map.empty
+        let known = variablesOf command
+        let dotEnv, _ = DotEnv.read dotEnvText
 
         let isSet name =
             dotEnv.ContainsKey name || not (String.IsNullOrEmpty(variable.Invoke name))

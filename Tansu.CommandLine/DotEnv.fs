@@ -2,10 +2,11 @@ namespace Tansu.CommandLine
 
 open System
 open System.Text
+open System.Text.RegularExpressions
 open Tansu.Codec.Text
 
 /// Reads a `.env` file. Each line is `NAME=value`, with an optional `export` before it and optional quotes around the
-/// value. Comments start with `#`.
+/// value, which may then span lines. Comments start with `#`.
 module DotEnv =
     /// The largest file to read. A larger one must be a mistake.
     [<Literal>]
@@ -36,48 +37,70 @@ module DotEnv =
         elif isQuoted bare then bare.Substring(1, bare.Length - 2)
         else bare
 
-    /// Returns the variables of the file, or an error with the line. A later line replaces an earlier one.
-    let parse (text: string) : Result<Map<string, string>, string> =
-        let line (variables: Map<string, string>) (number: int, raw: string) =
-            let trimmed = raw.Trim()
+    let private withoutExport (line: string) =
+        if Regex.IsMatch(line, "^export[ \t]") then
+            line.Substring("export ".Length).TrimStart()
+        else
+            line
 
-            let entry =
-                if
-                    trimmed.StartsWith("export ", StringComparison.Ordinal)
-                    || trimmed.StartsWith("export\t", StringComparison.Ordinal)
-                then
-                    trimmed.Substring(7).TrimStart()
-                else
-                    trimmed
+    // Finds the last line of a value whose quotes span several lines. A stray quote must not swallow other variables.
+    let private lastLineOf (lines: string array) (first: int) (value: string) =
+        if
+            value = ""
+            || (value[0] <> '"' && value[0] <> '\'')
+            || value.IndexOf(value[0], 1) > 0
+        then
+            first
+        else
+            let quote = $@"(?<!\\){value[0]}"
 
-            let equals = entry.IndexOf '='
+            seq { first + 1 .. lines.Length - 1 }
+            |> Seq.tryFind (fun index -> Regex.IsMatch(lines[index], quote))
+            |> Option.filter (fun index ->
+                let rest = lines[index].Substring(Regex.Match(lines[index], quote).Index + 1).Trim()
+                rest = "" || rest[0] = '#')
+            |> Option.defaultValue first
 
-            if entry = "" || entry[0] = '#' then
-                Ok variables
-            elif equals > 0 && isName (entry.Substring(0, equals).TrimEnd()) then
-                let name = entry.Substring(0, equals).TrimEnd()
-                let value = valueOf (entry.Substring(equals + 1).Trim())
+    let private reasonOf (number: int) (entry: string) =
+        if entry[0] = '\uFEFF' then
+            $".env line {number}: remove the byte-order mark, which only the first line may have"
+        elif TextFiles.IsExact entry then
+            $".env line {number}: expected NAME=value"
+        else
+            $".env line {number} {TextFiles.Inexact}"
+
+    /// Returns the variables of the file, of which a later one replaces an earlier one. Also returns each invalid line,
+    /// as its text before any `=` and the error.
+    let read (text: string) : Map<string, string> * (string * string) list =
+        let lines = text.Split([| "\r\n"; "\n"; "\r" |], StringSplitOptions.None)
+        let invalid = ResizeArray<string * string>()
+        let mutable variables = Map.empty
+        let mutable index = 0
+
+        while index < lines.Length do
+            let number = index + 1
+            let entry = withoutExport (lines[index].Trim())
+            let parts = entry.Split('=', 2)
+            let name = parts[0].TrimEnd()
+
+            if parts.Length = 2 && isName name then
+                let start = parts[1].Trim()
+                let last = lastLineOf lines index start
+                let whole = String.concat "\n" (Array.append [| start |] lines[number..last])
+                let value = valueOf (whole.TrimEnd())
+                index <- last
 
                 // A wrong guess of the encoding would name another store, or be another password.
                 if TextFiles.IsExact value then
-                    Ok(variables |> Map.add name value)
+                    variables <- Map.add name value variables
                 else
-                    Error $".env line {number}: the value of {name} {TextFiles.Inexact}"
-            elif entry[0] = '\uFEFF' then
-                Error $".env line {number}: remove the byte-order mark, which only the first line may have"
-            elif TextFiles.IsExact entry then
-                Error $".env line {number}: expected NAME=value"
-            else
-                Error $".env line {number} {TextFiles.Inexact}"
+                    invalid.Add((name, $".env line {number}: the value of {name} {TextFiles.Inexact}"))
+            elif entry <> "" && entry[0] <> '#' then
+                invalid.Add((name, reasonOf number entry))
 
-        if text.Length > MaxCharacters then
-            Error $".env has {text.Length} characters; at most {MaxCharacters} are allowed"
-        else
-            text.Split([| "\r\n"; "\n"; "\r" |], StringSplitOptions.None)
-            |> Seq.indexed
-            |> Seq.fold
-                (fun state (index, raw) -> state |> Result.bind (fun variables -> line variables (index + 1, raw)))
-                (Ok Map.empty)
+            index <- index + 1
+
+        variables, List.ofSeq invalid
 
 /// Replaces `${NAME}` in values.
 module Expansion =

@@ -51,18 +51,12 @@ module internal Habits =
             Array.append [| store |] arguments
         | _ -> arguments
 
-    /// Leaves out a flag that the command lacks because it does so anyway: it acts without `--execute`, or it only
-    /// plans without `--dry-run`.
+    /// Leaves out `--execute` if the command lacks it because it acts anyway.
     let withoutNeedless (command: ClientCommand) (typed: (string * string) list) =
-        let takes name =
-            command.Flags |> List.exists (fun flag -> flag.Flag = name)
-
-        let without name =
-            typed |> List.filter (fun (flag, _) -> flag <> name)
-
-        if not (takes "--execute") then without "--execute"
-        elif not (takes "--dry-run") then without "--dry-run"
-        else typed
+        if command.Flags |> List.exists (fun flag -> flag.Flag = "--execute") then
+            typed
+        else
+            typed |> List.filter (fun (flag, _) -> flag <> "--execute")
 
     // The names in other programs that no spelling leads to.
     let private synonymsOf (typed: string) =

@@ -64,9 +64,9 @@ type Profiles(folder: string) =
         let known = Variables.ofCluster () @ Variables.ofRegistry ()
         let isShared = PrivateFiles.MayOthersRead path
 
-        match DotEnv.parse (File.ReadAllText path) with
-        | Error line -> fail (path + line.Substring ".env".Length)
-        | Ok variables ->
+        match DotEnv.read (File.ReadAllText path) with
+        | _, (_, error) :: _ -> fail (path + error.Substring ".env".Length)
+        | variables, [] ->
             for variable in variables.Keys do
                 if not (List.contains variable known) then
                     fail $"{path}: a profile cannot contain {variable}.{Spelling.hint variable known}"

@@ -1,6 +1,7 @@
 namespace Tansu.CommandLine
 
 open System
+open System.Text.RegularExpressions
 
 /// The names of the environment variables, and warnings of names that are nearly right.
 module internal Variables =
@@ -69,6 +70,22 @@ module internal Variables =
             None
         else
             known |> List.tryFind (fun meant -> isNear upper meant || isNear bare meant)
+
+    /// Whether the start of an invalid line may mean one of these variables. For a store, those of libraries count too.
+    let isMeantBy (known: string list) (start: string) =
+        let prefixes =
+            if List.contains BrokerFlags.StorageEngine.Variable known then
+                "^(TANSU_|KAFKA_|AWS_|AZURE_|SSL_CERT_|PG[A-Z])"
+            else
+                "^TANSU_"
+
+        // UTF-16 without a mark has a zero beside each letter. Shells put a word such as `set` before the name.
+        Regex.Matches(start.Replace("\000", ""), @"\w[\w.-]*")
+        |> Seq.truncate 2
+        |> Seq.exists (fun word ->
+            List.contains word.Value known
+            || (tryMeant known word.Value).IsSome
+            || Regex.IsMatch(word.Value, prefixes))
 
     /// Returns a warning for each name that is nearly a known one, unless that one is set too. No line has a value.
     let nearMisses (known: string list) (isSet: string -> bool) (place: string) (names: string seq) = [

@@ -115,14 +115,12 @@ switch (command)
     case Command.UseCluster { task: ClientTask.ProduceRecords or ClientTask.ConsumeRecords or ClientTask.GetKey } cat:
         return await CatCommand.RunHereAsync(cat.settings, cat.task, version).ConfigureAwait(false);
     case Command.UseCluster { task: ClientTask.ResendRecords resend } cat:
-        return await ResendProcess.RunAsync(cat.settings, resend.Item, version).ConfigureAwait(false);
+        return await ResendProcess.RunAsync(cat.settings, resend.Item, version, Watcher()).ConfigureAwait(false);
     case Command.UseCluster { task: ClientTask.Measure measure } perf:
         return await Interruption.RunUntilStoppedAsync(
             stop => PerfCommand.RunAsync(perf.settings, measure.Item, version, Console.Out, Console.Error, stop)).ConfigureAwait(false);
     case Command.UseCluster use:
-        // A script that has only redirected its errors must not wait at a question that nobody sees.
-        return await ClusterCommand.RunAsync(
-            use.settings, use.task, version, Console.Out, Console.Error, Console.IsErrorRedirected ? null : Terminal())
+        return await ClusterCommand.RunAsync(use.settings, use.task, version, Console.Out, Console.Error, Watcher())
             .ConfigureAwait(false);
     default:
         return 2;
@@ -131,6 +129,9 @@ switch (command)
 static void Warn(string line) => Console.Error.WriteLine(ControlCharacters.EscapeLine(line));
 
 static TextReader? Terminal() => Console.IsInputRedirected ? null : Console.In;
+
+// A script that has only redirected its errors must not wait at a question that nobody sees.
+static TextReader? Watcher() => Console.IsErrorRedirected ? null : Terminal();
 
 // Puts the variables of the `.env` file into the process's environment, because libraries read it themselves (the S3
 // client its credentials).

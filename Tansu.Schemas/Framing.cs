@@ -20,6 +20,9 @@ public readonly record struct Framing(int Id, Guid? SchemaGuid, ReadOnlyMemory<b
     private const int IdBytes = 5;
     private const int GuidBytes = 17;
 
+    /// <summary>Whether a registry may have the schema. Small binary numbers look like the id 0.</summary>
+    public bool IsPlausible => Id > 0 || SchemaGuid is not null;
+
     /// <summary>The key of the header that names the schema of a record's key or value.</summary>
     public static ReadOnlySpan<byte> HeaderKey(bool isKey) => isKey ? "__key_schema_id"u8 : "__value_schema_id"u8;
 

@@ -5,7 +5,7 @@ namespace Tansu.Schemas;
 /// <summary>A parsed schema of any format. It never changes, so any thread may use it.</summary>
 /// <remarks>
 /// A datum is what follows the schema's id in a record. With Protobuf it begins with its message's indexes if it is
-/// framed, and is of the first message otherwise. The other formats ignore that difference.
+/// framed. Otherwise it is of the first message, or that of <see cref="WithMessage"/>. The other formats ignore this.
 /// </remarks>
 public abstract class Schema
 {
@@ -54,6 +54,12 @@ public abstract class Schema
 
     /// <summary>Whether a type at the top of the schema has a field of this name.</summary>
     public abstract bool HasField(string name);
+
+    /// <summary>Whether the JSON of a union wraps a value in an object with this one member.</summary>
+    public virtual bool HasBranch(ReadOnlySpan<byte> name) => false;
+
+    /// <summary>The schema whose unframed data are of a Protobuf message. An empty name specifies none.</summary>
+    public virtual Schema WithMessage(string fullName) => this;
 
     /// <summary>Says which field of a datum does not fit, and why; null if all fit.</summary>
     public abstract string? ProblemOf(ReadOnlyMemory<byte> datum, bool isFramed);

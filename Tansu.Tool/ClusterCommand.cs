@@ -88,6 +88,7 @@ internal static class ClusterCommand
             answer.Fail(failure.Message);
         }
 
+        confirmation.FailIfPending();
         return answer.HasFailed ? 1 : 0;
 
         Task<bool> GoesOnAsync(Func<Task<ChangePlan?>> planAsync) =>

@@ -28,6 +28,10 @@ internal sealed class Consequences(KafkaClient client, CancellationToken cancell
     public static bool IsDryRun(ClientTask task) => AwaitsExecute(task) || task
         is ClientTask.UpgradeCluster { dryRun: true }
         or ClientTask.ApplyFile { execute: false }
+        or ClientTask.OnHistory { Item: HistoryTask.UndeleteTopic { execute: false } }
+        or ClientTask.OnHistory { Item: HistoryTask.RestoreTopic { execute: false } }
+        or ClientTask.OnHistory { Item: HistoryTask.SwitchToStandby { execute: false } }
+        or ClientTask.OnHistory { Item: HistoryTask.DetachFromStandby { execute: false } }
         or ClientTask.AddShards { dryRun: true };
 
     /// <summary>Whether a task plans a loss. With `--execute` it will not ask, so its plan must warn.</summary>

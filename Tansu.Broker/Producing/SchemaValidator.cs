@@ -190,6 +190,11 @@ internal sealed class SchemaValidator(SchemaRegistry registry, Func<string, bool
             : Registry.version(subject, Registry.Latest, false, state) is { IsOk: true } latest
                 ? await registry.ParsedAsync(state, subject, latest.ResultValue)
                 : null;
+        if (schema is not null && !rule.NamesSchema)
+        {
+            schema = schema with { Schema = schema.Schema.WithMessage(rule.RuleMessage) };
+        }
+
         return Keep(new(rule, id, guid, schema is not null, schema));
     }
 

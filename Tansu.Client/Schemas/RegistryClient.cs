@@ -78,6 +78,14 @@ internal sealed partial class RegistryClient
             answer => [.. answer.AsArray().Select(name => (string?)name ?? "").Order(StringComparer.Ordinal)],
             cancellationToken);
 
+    /// <summary>Lists the subjects that have a schema, which was found by its id.</summary>
+    public async Task<string[]> SubjectsOfAsync(RegisteredSchema schema, CancellationToken cancellationToken) =>
+        await FindAsync<string[]>(
+            $"schemas/ids/{schema.Id}/subjects?deleted=true"
+            + (RegisteredSchema.ContextOf(schema.Subject) is not "" and var scope ? $"&subject={Escape(scope)}" : ""),
+            static answer => [.. answer.AsArray().Select(static name => (string?)name ?? "")],
+            cancellationToken) ?? [];
+
     /// <summary>Lists the versions of a subject in order.</summary>
     public async Task<int[]> VersionsAsync(string subject, bool withDeleted, CancellationToken cancellationToken) =>
         await FindAsync($"subjects/{Escape(subject)}/versions{Deleted(withDeleted)}", Numbers, cancellationToken) ?? [];

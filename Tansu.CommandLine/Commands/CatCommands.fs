@@ -233,6 +233,13 @@ let private decode = switch "--decode" "Deserialize keys and values that have a 
 
 let private readable = switch "--readable" "Like --decode, with human-readable decimals, dates, times and UUIDs."
 
+/// Rejects a template that prints nothing of a record, such as the name of a format.
+let private checkTemplate (template: string) =
+    if not (Regex.IsMatch(unescape template, "(?<!%)(%%)*%[kKvsSthpoT]")) then
+        refuse
+            $"--format '{template}' has no placeholder such as %%v, and would print nothing of the records. For \
+              other formats, use --csv, --json or --decode"
+
 let private consume =
     command "cat consume" "Consume records and print them to standard output, in offset order within each partition." {
         let! topics = topics
@@ -291,6 +298,9 @@ let private consume =
             refuse "--json and another --format are mutually exclusive"
 
         let isJson = json.IsGiven || template = Some "json"
+
+        if not (isJson || isTable) then
+            Option.iter checkTemplate template
 
         return
             ConsumeRecords {
@@ -354,7 +364,7 @@ let private resend =
             <| "Read only these offsets, such as 0:120-499,1:0-7. An interrupted run prints them."
         and! skipRejected =
             switch "--skip-rejected" "List all records that cannot be resent and continue, instead of stopping."
-        and! _ = executeFor "Resend the records. Without this flag the command only shows a preview."
+        and! _ = execute
         and! json = Connection.json
         let ranges = disjoint resume.Items
         let selected = select topics from until

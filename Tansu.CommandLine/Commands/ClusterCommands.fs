@@ -57,7 +57,6 @@ let files =
         command "apply" "Create or update the topics, ACLs and quotas that a file declares. Nothing is deleted." {
             let! files = argument "file" "The YAML or JSON file; /dev/stdin for standard input."
             and! execute = execute
-            and! _ = dryRunFor "Only show the plan. This is the default."
             return ApplyFile(theOnly "file" files, execute.IsGiven)
         }
         command "export" "Print the topics, ACLs and quotas of any Kafka cluster as YAML for `tansu apply`." {
@@ -107,7 +106,8 @@ let surveys = [
     }
     command "cost" "Estimate the monthly cost of a Tansu cluster, and suggest the setting that would save the most." {
         let! prices = optionalArgument "price" $"Override a list price: {GivenPrice.Allowed}; may be repeated."
-        return AskAllBrokers(ShowCost(Array.map price prices))
+        and! force = switch "--force" "Estimate even if a broker has just started, whose startup then counts as load."
+        return AskAllBrokers(ShowCost(Array.map price prices, force.IsGiven))
     }
     command "support-bundle" "Collect versions, settings, warnings and metrics from all Tansu brokers for a bug report." {
         let! files =

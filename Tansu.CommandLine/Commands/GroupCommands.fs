@@ -68,7 +68,6 @@ let groups = [
             switch "--rejoin"
             <| "Reset a running group: its members lose their partitions, and rejoin at the new offsets (Tansu only)."
         and! execute = execute
-        and! _ = dryRunFor "Only show the new offsets. This is the default."
         let groups = named "group" groups
         let topics = Array.map (topicScope scopes.Name) scopes.All
 
@@ -108,6 +107,7 @@ let groups = [
         return OnGroups(DeleteOffsets(group, Array.map (topicScope scopes.Name) scopes.All))
     }
     |> irreversible
+    |> examples [ "tansu group delete-offsets shop --topic orders" ]
 ]
 
 let transactions = [

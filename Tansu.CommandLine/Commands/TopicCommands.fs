@@ -91,6 +91,7 @@ let topics = [
         return OnTopics(AlterTopics(topics, partitions, added.IsGiven, changes))
     }
     |> irreversible
+    |> examples [ "tansu topic alter orders --partitions 6 --config retention.ms=30d" ]
     command "topic delete" "Delete topics with all their records. On Tansu, `tansu topic undelete` can recover them." {
         let! topics =
             argument "name"
@@ -121,6 +122,7 @@ let topics = [
         return OnTopics(DeleteRecordsBefore(topics, target, execute.IsGiven))
     }
     |> irreversible
+    |> examples [ "tansu topic delete-records orders:0 --before 2 --execute" ]
     command "topic undelete" "Recover a deleted Tansu topic with its records, configs and committed offsets." {
         let! topics =
             argument "name" "The topic. If a client has re-created it and it never had a record, it is replaced."
@@ -147,7 +149,8 @@ let topics = [
     }
     |> examples [
         "tansu topic restore orders --at -10m --as orders-before --execute"
-        "tansu topic restore orders --at 2026-01-31T12:00:00.123Z --as orders-before"
+        "tansu topic restore orders --at 2026-01-31T12:00:00.123Z --as orders-before --dry-run"
+        "tansu topic restore orders --at now --as orders-copy --without-offsets --execute"
     ]
 ]
 
@@ -195,4 +198,5 @@ let configs = [
         | changes -> return OnConfigs(SetConfigs(owner, changes))
     }
     |> irreversible
+    |> examples [ "tansu config set --topic orders retention.ms=30d" ]
 ]

@@ -118,8 +118,17 @@ let jsonFor purpose = switch "--json" purpose
 let executeFor purpose = switch "--execute" purpose
 let dryRunFor purpose = switch "--dry-run" purpose
 
+/// Binds `--execute` for a command that only shows its plan without it.
 let execute =
-    executeFor "Apply the change. Without this flag the command is a dry run."
+    flags {
+        let! given =
+            executeFor "Apply the change. Without this flag the command only shows its plan."
+
+        and! _ =
+            dryRunFor "Only show the plan. Without either flag, a pending change fails a script."
+
+        return given
+    }
 
 let private unasked =
     executeFor "Apply the change without asking, even if it cannot be undone."

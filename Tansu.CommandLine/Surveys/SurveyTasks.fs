@@ -35,6 +35,7 @@ type SurveyTask =
     | ShowTop of words: string array * count: int * order: string
     | ListConnections of words: string array * count: int
     | EndConnection of id: string
-    | ShowCost of prices: GivenPrice array
+    /// Estimate a month's bill; with `force` even from a broker that has just started.
+    | ShowCost of prices: GivenPrice array * force: bool
     /// Write the facts for a bug report; for null into a file that is named after the time.
     | WriteSupportBundle of file: (string | null)

@@ -115,6 +115,14 @@ module TopicConfig =
                     SubjectOrNone
                     $"The subject for each {part}. Without confluent.{part}.schema.validation, a {part} has no framing and must match the latest version."
 
+                define
+                    $"tansu.{part}.schema.message"
+                    ConfigType.String
+                    ""
+                    null
+                    Anything
+                    $"The full name of the Protobuf message of each {part} without framing, such as shop.Order."
+
             define
                 "tansu.schema.validation"
                 ConfigType.String
@@ -659,6 +667,12 @@ module TopicConfig =
         differs $"tansu.{part}.schema.subject" ""
         && differs $"confluent.{part}.subject.name.strategy" TopicNameStrategy
 
+    let private lacksSubject (configs: Map<string, string>) (part: string) =
+        let isSet name =
+            configs.TryFind $"tansu.{part}.schema.{name}" |> Option.exists ((<>) "")
+
+        isSet "message" && not (isSet "subject")
+
     let private validateTogether configs =
         if number "min.compaction.lag.ms" configs > number "max.compaction.lag.ms" configs then
             let least, most =
@@ -669,6 +683,10 @@ module TopicConfig =
             Error
                 "A subject name strategy conflicts with tansu.key.schema.subject or tansu.value.schema.subject. \
                  Delete one of them."
+        elif List.exists (lacksSubject configs) [ "key"; "value" ] then
+            Error
+                "tansu.key.schema.message and tansu.value.schema.message have no effect alone. Also set the subject, \
+                 as in tansu.value.schema.subject, or delete the message."
         elif
             configs.TryFind "tansu.schema.validation" = Some "data"
             && validatesNothing configs

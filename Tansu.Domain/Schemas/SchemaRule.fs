@@ -12,6 +12,8 @@ type SchemaRule = {
     AppendsTypeName: bool
     /// Whether each record names its schema, in Confluent's framing. Otherwise the subject's latest version counts.
     NamesSchema: bool
+    /// The Protobuf message of records that do not name their schema; empty if the topic specifies none.
+    RuleMessage: string
     /// Whether the bytes must fit the schema.
     ChecksData: bool
 }
@@ -43,6 +45,7 @@ module SchemaRules =
                         | _ -> SubjectName.qualify "" subject
                     AppendsTypeName = (strategy <> TopicConfig.TopicNameStrategy)
                     NamesSchema = isFramed
+                    RuleMessage = setting $"tansu.{part}.schema.message"
                     ChecksData = not isFramed || setting "tansu.schema.validation" = "data"
                 }
     |]

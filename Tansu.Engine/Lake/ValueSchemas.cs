@@ -23,6 +23,7 @@ internal sealed class ValueSchemas
     private readonly bool _isFramed;
     private readonly TableOwner _owner;
     private readonly SubjectVersion[] _versions;
+    private readonly Func<Schema, Framing, string?> _guard;
     private readonly Dictionary<(int Id, Guid? Guid, bool IsKey), (Schema? Schema, string? Problem)> _known = [];
     private long _knownBytes;
 
@@ -30,7 +31,9 @@ internal sealed class ValueSchemas
     {
         _owner = owner;
         (_registry, _state, _subject, _isFramed) = (registry, state, subject, isFramed);
-        _versions = Registry.versions(subject, true, state);
+        var versions = Registry.versions(subject, true, state);
+        _versions = [.. SchemaChoice.InOrder(versions, static one => one.Number, static one => one.IsDeleted)];
+        _guard = (schema, framing) => ExcessOf(schema, framing.Datum, framing.IsFramed);
     }
 
     /// <summary>Limits a preview to the schemas that its user may read.</summary>
@@ -49,6 +52,9 @@ internal sealed class ValueSchemas
     private bool TakesPlainJson { get; init; }
 
     private bool ReadsChanges { get; init; }
+
+    /// <summary>The Protobuf message of values without framing; empty if the topic specifies none.</summary>
+    private string Message { get; init; } = "";
 
     /// <summary>
     /// Reads the registry, which then has the schemas of all records that were stored before. Returns null if the
@@ -85,6 +91,7 @@ internal sealed class ValueSchemas
             KeySubject = hasKeys ? keySubject : null,
             TakesPlainJson = isCdc || config.LakeSchema == "infer",
             ReadsChanges = isCdc,
+            Message = rule is { NamesSchema: false } ? rule.RuleMessage : "",
         };
 
         bool Exists(string name) => Registry.versions(name, true, state).Length > 0;
@@ -96,7 +103,7 @@ internal sealed class ValueSchemas
 
     /// <summary>The facts that the first commit of a table needs.</summary>
     public async Task<TopicSchemas> DescribeAsync() => new(
-        KeySubject is not null, _versions is [.., var newest] ? (await FindAsync(0, newest.SchemaGuid)).Schema : null);
+        KeySubject is not null, _versions is [var newest, ..] ? (await FindAsync(0, newest.SchemaGuid)).Schema : null);
 
     /// <summary>Gives a record its schemas, or finds the reason why its value has none.</summary>
     /// <param name="record">The record.</param>
@@ -116,7 +123,8 @@ internal sealed class ValueSchemas
             return (record, problem);
         }
 
-        if (_isFramed && Framing.TryRead(value, HeaderOf(record.Headers.Span, isKey: false), out var framing))
+        var hasId = Framing.TryRead(value, HeaderOf(record.Headers.Span, isKey: false), out var framing);
+        if (_isFramed && hasId)
         {
             var (named, absence) = await FindAsync(framing.Id, framing.SchemaGuid);
             var datum = ReadsChanges && named?.Format == "JSON"
@@ -126,22 +134,31 @@ internal sealed class ValueSchemas
             return (record with { Schema = named, Datum = datum, IsFramed = framing.IsFramed }, absence);
         }
 
-        // A value that names no schema has the newest one that it fits. Only JSON is sure to fit no schema by chance.
+        // Unless the topic specifies unframed values, only JSON is sure to fit no schema by chance.
+        var choice = new SchemaChoice(value, hasId ? framing : null, isKey: false) { Guard = _guard };
         string? misfit = null;
-        for (var index = _versions.Length - 1; index >= 0; index--)
+        foreach (var version in _versions)
         {
-            var (schema, absence) = await FindAsync(0, _versions[index].SchemaGuid);
-            if (schema is not null && (!_isFramed || schema.Format == "JSON"))
-            {
-                if ((absence = ExcessOf(schema, value, false) ?? schema.ProblemOf(value, isFramed: false)) is null)
-                {
-                    return (record with { Schema = schema, Datum = value }, null);
-                }
-            }
-
+            var (schema, absence) = await FindAsync(0, version.SchemaGuid);
             misfit ??= absence;
+            if (schema is not null && (!_isFramed || schema.Format == "JSON")
+                && choice.Offer(new(version.Number, version.Id, version.SchemaGuid, version.IsDeleted, schema)))
+            {
+                break;
+            }
         }
 
+        if (choice.Chosen is var (chosen, read))
+        {
+            return (record with { Schema = chosen.Schema, Datum = read.Datum, IsFramed = read.IsFramed }, null);
+        }
+
+        if (choice.Doubt is { } doubt)
+        {
+            return (record, $"The value is ambiguous: {doubt}.");
+        }
+
+        misfit ??= choice.Problem;
         return (record, TakesPlainJson ? null
             : misfit is null ? $"The value has no schema id. Write it with a serializer that uses subject {_subject}."
             : $"The value matches no version of subject {_subject}: {misfit}");
@@ -199,7 +216,7 @@ internal sealed class ValueSchemas
                 ? null
                 : await _registry.Work.RunAsync(
                     async () => await _registry.FindAsync(_state, id, guid, user), CancellationToken.None);
-            known = (found?.Schema, found is null
+            known = (found?.Schema.WithMessage(isKey ? "" : Message), found is null
                 ? $"The value refers to schema {(object?)guid ?? id}, which is not in the registry."
                 : null);
         }

@@ -109,16 +109,6 @@ public sealed class SchemaRegistry : IAsyncDisposable
     public static bool Has(RegistryState state, int id, Guid? schemaGuid, string subject) =>
         Locate(state, id, schemaGuid, subject) is not null;
 
-    /// <summary>Finds a subject's latest schema; null if it has none. Mostly completes at once.</summary>
-    /// <exception cref="SchemaException">The stored schema cannot be parsed any more.</exception>
-    public async ValueTask<RegisteredSchema?> LatestAsync(string subject)
-    {
-        var state = await RecentAsync();
-        var found = Registry.version(subject, Registry.Latest, false, state);
-        found = found.IsOk ? found : Registry.version(subject, Registry.Latest, false, state = await ReadAsync());
-        return found.IsOk ? await ParsedAsync(state, subject, found.ResultValue) : null;
-    }
-
     /// <summary>Gets the text and the other parts of a schema that a state has.</summary>
     public async ValueTask<SchemaContent> ContentAsync(RegistryState state, Guid schemaGuid)
     {

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using Tansu.Schemas.Values;
 
@@ -13,6 +14,7 @@ internal sealed class AvroSchema : Schema
 
     private readonly AvroType _root;
     private readonly string[] _referenced;
+    private HashSet<string>? _branches;
 
     public AvroSchema(string text, IReadOnlyList<(string Name, string Text)> references, bool isLenient = false)
     {
@@ -60,6 +62,13 @@ internal sealed class AvroSchema : Schema
 
     public override bool HasField(string name) => _root.Kind == AvroKind.Record && _root.Positions!.ContainsKey(name);
 
+    public override bool HasBranch(ReadOnlySpan<byte> name) =>
+        (_branches ??= FindBranches()).Count > 0 && _branches.Contains(Encoding.UTF8.GetString(name));
+
+    /// <summary>Whether a datum that fits both schemas has the same fields and values by each.</summary>
+    public bool Agrees(AvroSchema older, ReadOnlySpan<byte> datum) =>
+        IsRaw || older.IsRaw ? IsRaw == older.IsRaw : AvroReader.Agree(_root, older._root, datum);
+
     public override IReadOnlyList<string> ProblemsReading(Schema writer) => writer is AvroSchema avro
         ? AvroCompatibility.Problems(_root, avro._root)
         : [$"an AVRO schema cannot read {writer.Format}"];
@@ -94,4 +103,22 @@ internal sealed class AvroSchema : Schema
 
     /// <summary>Confluent's serializers write the datum of the schema "bytes" without its length.</summary>
     private bool IsRaw => _root.Kind == AvroKind.Bytes;
+
+    private HashSet<string> FindBranches()
+    {
+        HashSet<AvroType> seen = [_root];
+        for (var open = new Stack<AvroType>(seen); open.TryPop(out var type);)
+        {
+            foreach (var part in type.Parts.Concat(type.Fields.Select(static one => one.Type)).Where(seen.Add))
+            {
+                open.Push(part);
+            }
+        }
+
+        return
+        [
+            .. seen.Where(static type => type is { Kind: AvroKind.Union, IsPlainUnion: false })
+                .SelectMany(static union => union.Parts, static (_, branch) => branch.FullName),
+        ];
+    }
 }

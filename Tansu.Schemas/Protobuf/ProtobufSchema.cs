@@ -6,13 +6,21 @@ namespace Tansu.Schemas.Protobuf;
 /// <summary>A .proto file with its imports.</summary>
 internal sealed class ProtobufSchema : Schema
 {
-    private const string NoMessage = "the record does not begin with valid message indexes for the schema";
+    /// <summary>A file with more messages is not searched for other readings, and needs a specified one.</summary>
+    private const int MaxRivals = 256;
 
     private readonly ProtoFile _file;
 
     /// <summary>The file whose messages records name. A file with only a public import stands for that.</summary>
     private readonly ProtoFile _types;
     private HashSet<string>? _fieldNames;
+    private HashSet<Message>? _usedByFields;
+
+    /// <summary>The message of unframed data; null if the file lacks it.</summary>
+    private Message? _unframed;
+
+    /// <summary>The name by which a topic has specified that message; null if it has not.</summary>
+    private string? _specified;
 
     /// <summary>Parses a .proto file, or its descriptor in base64.</summary>
     public ProtobufSchema(string text, IReadOnlyList<(string Name, string Text)> references)
@@ -42,6 +50,7 @@ internal sealed class ProtobufSchema : Schema
         _types = _file is { Imports: [{ Modifier: "public", File: { } inner }] } && !_file.Children.Any()
             ? inner
             : _file;
+        _unframed = _types.Messages.FirstOrDefault();
         HeapBytes = 1024 + linker.HeapBytes + 2L * Text.Length;
     }
 
@@ -57,6 +66,10 @@ internal sealed class ProtobufSchema : Schema
 
     public override long HeapBytes { get; }
 
+    private string NoMessage => _specified is not null && _unframed is null
+        ? $"the schema has no message {Lexer.Short(_specified)}"
+        : "the record does not begin with valid message indexes for the schema";
+
     public override IReadOnlyList<string> ProblemsReading(Schema writer) => writer is ProtobufSchema other
         ? Compatibility.Problems(_file, other._file)
         : [$"the reader's format is {Format}, but the writer's is {writer.Format}"];
@@ -68,6 +81,50 @@ internal sealed class ProtobufSchema : Schema
     public override bool HasField(string name) =>
         (_fieldNames ??= [.. _types.Messages.SelectMany(message => message.Fields).Select(field => field.Name)])
             .Contains(name);
+
+    public override Schema WithMessage(string fullName)
+    {
+        if (fullName.Length == 0)
+        {
+            return this;
+        }
+
+        var view = (ProtobufSchema)MemberwiseClone();
+        view._specified = fullName;
+        view._unframed = Find(_types, fullName.TrimStart('.'), []);
+        return view;
+    }
+
+    /// <summary>Says which other message an unframed datum may be, if none was specified; otherwise null.</summary>
+    public string? RivalOf(ReadOnlyMemory<byte> datum)
+    {
+        var messages = _types.Messages;
+        if (_specified is not null || messages.Count < 2 || datum.IsEmpty)
+        {
+            return null;
+        }
+
+        if (messages.Count > MaxRivals)
+        {
+            return $"any of {messages.Count} messages";
+        }
+
+        _usedByFields ??= [.. messages.SelectMany(top => FieldTypesOf(top).Where(type => type != top))];
+        var isWhole = IsWhole(messages[0], datum);
+        for (var index = 1; index < messages.Count; index++)
+        {
+            // A message that is the type of a field competes only if it explains more than the first one does.
+            var other = messages[index];
+            if (_usedByFields.Contains(other)
+                ? !isWhole && IsWhole(other, datum)
+                : isWhole ? IsWhole(other, datum) : Checker.ProblemOf(other, datum.Span) is null)
+            {
+                return $"message {other.FullName} instead of {messages[0].FullName}";
+            }
+        }
+
+        return null;
+    }
 
     public override string? ProblemOf(ReadOnlyMemory<byte> datum, bool isFramed)
     {
@@ -95,6 +152,7 @@ internal sealed class ProtobufSchema : Schema
                 && value.TryGetProperty(JsonEncoder.TypeKey, out var type)
                 ? type.ToString()
                 : null;
+            name ??= isFramed ? null : _specified?.TrimStart('.');
             var indexes = new List<int>();
             var message = Find(_types, name, indexes) ?? throw new SchemaException(
                 name is null ? "the schema has no message" : $"the schema has no message {Lexer.Short(name)}");
@@ -104,9 +162,10 @@ internal sealed class ProtobufSchema : Schema
                 List<int> numbers = indexes is [0] ? [0] : [indexes.Count, .. indexes];
                 numbers.ForEach(number => bytes.AddVarint(Varint.ToZigZag(number)));
             }
-            else if (indexes is not [0])
+            else if (message != _unframed)
             {
-                throw new SchemaException("a record without framing must be of the schema's first message");
+                throw new SchemaException("a record without framing must be of the schema's first message, or of "
+                    + "the one that the topic's tansu.key.schema.message or tansu.value.schema.message specifies");
             }
 
             byte[] datum = [.. bytes, .. new JsonEncoder(message).Encode(value)];
@@ -117,6 +176,22 @@ internal sealed class ProtobufSchema : Schema
             // JsonElement finds half a surrogate pair only when it is asked for the string.
             throw new SchemaException("a string of the value is not valid Unicode");
         }
+    }
+
+    private static IEnumerable<Message> FieldTypesOf(Message message) =>
+        message.Fields.Select(static field => field.Message).OfType<Message>()
+            .Concat(message.Messages.SelectMany(FieldTypesOf));
+
+    // Whether a datum fits a message, and has no field that the message lacks.
+    private static bool IsWhole(Message message, ReadOnlyMemory<byte> datum)
+    {
+        var isWhole = Checker.ProblemOf(message, datum.Span) is null;
+        for (var at = 0; isWhole && at < datum.Length;)
+        {
+            isWhole = message.Find(Wire.Next(datum, ref at, 0).Number) is not null;
+        }
+
+        return isWhole;
     }
 
     // Without a name, the first message is meant.
@@ -143,9 +218,12 @@ internal sealed class ProtobufSchema : Schema
     private Message? MessageOf(ReadOnlySpan<byte> datum, bool isFramed, out int start)
     {
         start = 0;
-        var count = 0UL;
-        if (_types.Messages.Count == 0
-            || (isFramed && (!Varint.TryRead(datum, ref start, out count) || count % 2 != 0)))
+        if (!isFramed)
+        {
+            return _unframed;
+        }
+
+        if (_types.Messages.Count == 0 || !Varint.TryRead(datum, ref start, out var count) || count % 2 != 0)
         {
             return null;
         }
@@ -177,6 +255,6 @@ internal sealed class ProtobufSchema : Schema
         }
 
         var message = MessageOf(datum.Span, isFramed, out var start)!;
-        decoder.Write(message, datum[start..], namesType: message != _types.Messages[0]);
+        decoder.Write(message, datum[start..], namesType: message != (isFramed ? _types.Messages[0] : _unframed));
     }
 }

@@ -5,7 +5,7 @@ using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Protobuf;
 
-/// <summary>Texts for the built-in decimals, dates and times, which Protobuf's own JSON has only as objects.</summary>
+/// <summary>Texts for the common decimals, dates and times, which Protobuf's own JSON has only as objects.</summary>
 internal static class WrittenTypes
 {
     private const string ConfluentDecimal = "confluent.type.Decimal", GoogleDecimal = "google.type.Decimal";
@@ -64,8 +64,19 @@ internal static class WrittenTypes
         };
     }
 
-    private static string? NameOf(Field field) =>
-        field.Message is { File.IsBuiltIn: true } message ? message.FullName : null;
+    // Serializers may register their own copy of a file, so a type counts by its name and its fields.
+    private static string? NameOf(Field field) => field.Message is { } message && message.FullName switch
+    {
+        ConfluentDecimal => Has(message, FieldType.Bytes, FieldType.UInt32, FieldType.Int32),
+        GoogleDecimal => Has(message, FieldType.String),
+        Date => Has(message, FieldType.Int32, FieldType.Int32, FieldType.Int32),
+        Time => Has(message, FieldType.Int32, FieldType.Int32, FieldType.Int32, FieldType.Int32),
+        _ => false,
+    } ? message.FullName : null;
+
+    private static bool Has(Message message, params FieldType[] types) =>
+        message.Fields.Select(static one => (one.Number, one.Type, one.Label == Label.Repeated))
+            .SequenceEqual(types.Select(static (type, index) => (index + 1, type, false)));
 
     // Readers such as Kafka Connect expect the scale that the field's option names.
     private static Item[]? DecimalOf(Field field, string text)

@@ -103,7 +103,9 @@ internal sealed class OffsetReset(KafkaClient client, CommandOutput output, bool
 
         if (!execute && !table.IsEmpty)
         {
-            output.Line("Nothing was changed. To apply, rerun with --execute.");
+            output.EndPlan(
+                "Nothing was changed. To apply, rerun with --execute.",
+                done.Exists(static one => one.Members > 0 || one.Rows.Any(static row => row.Before != row.After)));
         }
 
         output.Document(json =>

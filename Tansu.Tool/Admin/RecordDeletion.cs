@@ -51,7 +51,8 @@ internal sealed class RecordDeletion(KafkaClient client, CommandOutput output)
         output.Table(table);
         if (!task.execute)
         {
-            output.Line("Nothing was deleted. To apply, rerun with --execute.");
+            output.EndPlan(
+                "Nothing was deleted. To apply, rerun with --execute.", kept.Any(one => one.Value > earliest[one.Key]));
         }
 
         output.Document(json =>

@@ -45,14 +45,15 @@ internal sealed class ApplyCommand(KafkaClient client, CommandOutput output, Can
         }
 
         var counted = changes.Count == 1 ? "1 change" : $"{changes.Count} changes";
-        output.Line((executes, output.HasFailed) switch
+        var end = (executes, output.HasFailed) switch
         {
             (true, true) => "The plan was not fully applied. Fix the errors and run the command again.",
             (false, true) => "The cluster rejected the plan. Nothing was changed.",
             _ when changes.Count == 0 => "No changes.",
             (true, false) => $"Applied {counted}.",
             (false, false) => $"Dry run: add --execute to apply {counted}.",
-        });
+        };
+        output.EndPlan(end, changesAnything: !executes && changes.Count > 0);
         output.Document(json =>
         {
             json.WriteBoolean("executed", executes && !output.HasFailed);

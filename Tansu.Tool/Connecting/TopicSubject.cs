@@ -8,6 +8,12 @@ namespace Tansu.Tool.Connecting;
 /// <param name="IsUnframed">Whether the topic requires data without a schema id.</param>
 internal sealed record TopicSubject(string Name, bool IsUnframed)
 {
+    /// <summary>The Protobuf message of data without an id; empty if the topic specifies none.</summary>
+    public string Message { get; private init; } = "";
+
+    /// <summary>Whether the topic requires data with a schema id.</summary>
+    public bool RequiresIds { get; private init; }
+
     /// <summary>Reads a topic's configuration. Clients need no ACL for that, so a refusal gives the defaults.</summary>
     /// <exception cref="KafkaClientException">No broker responds.</exception>
     public static async Task<TopicSubject> ReadAsync(
@@ -18,16 +24,18 @@ internal sealed record TopicSubject(string Name, bool IsUnframed)
         {
             var configs = await admin.DescribeConfigsAsync(ConfigResourceType.Topic, topic, cancellationToken);
             string? ValueOf(string name) => Array.Find(configs, config => config.Name == name)?.Value;
-            if (ValueOf($"tansu.{part}.schema.subject") is { Length: > 0 } subject)
+            var subject = ValueOf($"tansu.{part}.schema.subject") is { Length: > 0 } given ? given : null;
+            var requiresIds = ValueOf($"confluent.{part}.schema.validation") == "true";
+            return new(subject ?? $"{topic}-{part}", IsUnframed: subject is not null && !requiresIds)
             {
-                return new(subject, IsUnframed: ValueOf($"confluent.{part}.schema.validation") != "true");
-            }
+                Message = ValueOf($"tansu.{part}.schema.message") ?? "",
+                RequiresIds = requiresIds,
+            };
         }
         catch (KafkaClientException refused) when (refused.Error is not null)
         {
             // The topic is protected, or does not exist yet.
+            return new($"{topic}-{part}", IsUnframed: false);
         }
-
-        return new($"{topic}-{part}", IsUnframed: false);
     }
 }

@@ -11,6 +11,9 @@ internal sealed class Bill(SurveyReport report, GivenPrice[] prices)
     /// <summary>A smaller saving in a month is not worth its drawback.</summary>
     private const double LeastDollars = 1;
 
+    /// <summary>A shorter measurement may include a broker's startup, and misses its periodic requests.</summary>
+    private const long LeastMeasuredMs = 5 * 60_000;
+
     private readonly CostReport[] _items =
     [
         .. from cost in report.Costs
@@ -19,8 +22,15 @@ internal sealed class Bill(SurveyReport report, GivenPrice[] prices)
            select given is null ? cost : cost with { Price = given.Dollars, Source = "given" },
     ];
 
-    public void Write(CommandOutput output)
+    /// <summary>Writes the bill, or that it is too early for one. With <paramref name="force"/>, it never is.</summary>
+    public void Write(CommandOutput output, bool force)
     {
+        if (!force && report.MeasuredMs < LeastMeasuredMs)
+        {
+            WriteTooEarly(output);
+            return;
+        }
+
         var total = _items.Sum(static item => item.Dollars);
         var best = report.Savings.Where(saving => DollarsOf(saving) >= LeastDollars).MaxBy(DollarsOf);
         var table = new TextTable("ITEM", "PER MONTH", "DOLLARS", "PRICE", "PRICE LIST");
@@ -51,6 +61,22 @@ internal sealed class Bill(SurveyReport report, GivenPrice[] prices)
 
     private static string Text(double number, string format = "0.00") =>
         number.ToString(format, CultureInfo.InvariantCulture);
+
+    private void WriteTooEarly(CommandOutput output)
+    {
+        output.Line("It is too early for an estimate, since a broker has just started. Try again once all have run "
+            + "for 7 minutes, or use --force to count the startup as load.");
+        output.Document(json =>
+        {
+            json.WriteBrokers(report);
+            json.WriteNumber("measuredMs", report.MeasuredMs);
+            json.WriteBoolean("tooEarly", true);
+            json.WriteNull("dollars");
+            json.WriteReport("items", Array.Empty<CostReport>());
+            json.WriteNull("saving");
+            json.WriteNumber("savedDollars", 0);
+        });
+    }
 
     private double DollarsOf(SavingReport saving) => Array.Find(_items, item => item.Item == saving.Item) is { } cost
         ? Math.Min(saving.Quantity, cost.Quantity) * cost.Price

@@ -33,7 +33,8 @@ internal sealed class SurveyCommands(OperationClient operations, CommandOutput o
                 output.Document(json => json.WriteReport("closed", closed));
                 break;
             case SurveyTask.ShowCost cost:
-                new Bill(await AskAsync(new SurveyQuestion.Cost(), cancellationToken), cost.prices).Write(output);
+                new Bill(await AskAsync(new SurveyQuestion.Cost(), cancellationToken), cost.prices)
+                    .Write(output, cost.force);
                 break;
             case SurveyTask.WriteSupportBundle bundle:
                 SupportBundle.Write(

@@ -73,7 +73,8 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
                 + "`tansu erase`.");
         }
 
-        End(change, execute, "--execute");
+        var differs = change.WantedMs != previous.WantedMs || previous.IsDefault != (lengthMs is null);
+        End(change, execute, "--execute", differs);
     }
 
     private async Task ListDeletedAsync(string[] patterns, CancellationToken cancellationToken)
@@ -128,11 +129,11 @@ internal sealed class HistoryCommands(KafkaClient client, CommandOutput output)
         static string Listed(string[] items) => items.Length == 0 ? "none" : string.Join(", ", items);
     }
 
-    private void End(object report, bool execute, string flags)
+    private void End(object report, bool execute, string flags, bool changesAnything = true)
     {
         if (!execute)
         {
-            output.Line($"Nothing was changed. To apply, rerun with {flags}.");
+            output.EndPlan($"Nothing was changed. To apply, rerun with {flags}.", changesAnything);
         }
 
         output.Document(json => json.WriteChange(execute, report));

@@ -49,7 +49,7 @@ internal sealed class StandbyCommands(OperationClient operations, CommandOutput 
         }
         else
         {
-            output.Line("Nothing was changed. To apply, rerun with --execute.");
+            output.EndPlan("Nothing was changed. To apply, rerun with --execute.");
         }
 
         output.Document(json => json.WriteChange(task.execute, report));
@@ -63,7 +63,7 @@ internal sealed class StandbyCommands(OperationClient operations, CommandOutput 
         output.Line("That store keeps its records until you delete it.");
         if (!executes)
         {
-            output.Line("Nothing was changed. To apply, rerun with --execute.");
+            output.EndPlan("Nothing was changed. To apply, rerun with --execute.");
         }
 
         output.Document(json => json.WriteChange(executes, report));

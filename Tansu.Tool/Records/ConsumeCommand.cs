@@ -61,11 +61,6 @@ internal sealed class ConsumeCommand(
     {
         _printer = new RecordPrinter(task, _buffer) { Decoder = task.Decodes ? decoder : null };
         _table = _filter.Fields.Row.Columns.Length > 0 ? new(task, _filter.Fields.Row, _buffer) : null;
-        if (task.Format?.TrimEnd().ToUpperInvariant() == "CSV")
-        {
-            Note("--format csv is a template that prints \"csv\" for each record; for CSV, use --csv");
-        }
-
         try
         {
             var names = new TypedNames(client, errors);
@@ -415,7 +410,7 @@ internal sealed class ConsumeCommand(
     {
         if ((_buffer.IsTerminal || task.Search is not null) && !_hasNotedSchema && !task.Decodes
             && Formatter is null && _table is null
-            && Framing.TryRead(record, isKey: false, out var framing) && framing is not { Id: <= 0, SchemaGuid: null })
+            && Framing.TryRead(record, isKey: false, out var framing) && framing.IsPlausible)
         {
             _hasNotedSchema = true;
             errors.WriteLine("note: the values appear to have a schema; --readable or --decode reads them as JSON");

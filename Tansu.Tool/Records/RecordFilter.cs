@@ -71,12 +71,17 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
         Value = AllFields(partition, record, isKey: false) ?? record.Value,
     };
 
-    /// <summary>Reports the fields and conditions that no record so far has fitted, each only once.</summary>
+    /// <summary>Reports the fields and conditions that no record has fitted, and the uncompared records.</summary>
     public void ReportFields(Action<string> report)
     {
         foreach (var note in Fields.Notes().Where(one => _noted.Add(one.IsFound ? one.Subject : one.Text)))
         {
             report(note.Text);
+        }
+
+        if (Fields.UncomparedNote is { } uncompared && _noted.Add(uncompared))
+        {
+            report(decoder?.FirstProblem is { } problem ? $"{uncompared}. Decoding has failed: {problem}" : uncompared);
         }
     }
 
@@ -88,6 +93,7 @@ internal sealed class RecordFilter(ConsumeTask task, RecordDecoder? decoder)
         if (!part.IsDone)
         {
             part = (true, decoder?.Decode(partition, record, isKey, hasAllFields: true));
+            Fields.Schemas.Set(isKey, part.Json is null ? null : decoder!.LastSchema);
         }
 
         return part.Json;

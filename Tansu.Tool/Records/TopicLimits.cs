@@ -15,7 +15,7 @@ internal sealed record TopicLimits(int MaxMessageBytes, long? RetentionMs)
     public bool IsCompacted { get; private init; }
 
     /// <summary>Whether the topic is compacted, or the user may not know.</summary>
-    public bool MayBeCompacted => IsCompacted || RetentionMs is null;
+    public bool MayBeCompacted => IsCompacted || this == Unknown;
 
     /// <summary>Reads a topic's limits.</summary>
     public static async Task<TopicLimits> ReadAsync(KafkaClient client, string topic, CancellationToken token)

@@ -27,6 +27,7 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
     private UnsentOffsets _others = new([]);
 
     private long _planned;
+    private long _uncompared;
 
     private string ThemOrIt => resender.RejectedCount == 1 ? "it" : "them";
 
@@ -108,6 +109,7 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
             }
         }
 
+        _uncompared = source.Uncompared;
         source.ReportFields();
         output.Table(table);
         foreach (var target in resender.Targets)
@@ -277,15 +279,19 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
     private void Summarize(bool isExecuted)
     {
         var skipped = task.SkipsRejected ? $", {resender.RejectedCount} skipped" : "";
-        output.Line(_planned == 0 ? "No record matches."
+        var end = _planned == 0 ? "No record matches."
             : isExecuted ? $"{resender.Resent} of {RecordCount(_planned)} resent{skipped}"
             : output.HasFailed ? "Nothing was resent."
-            : "Nothing was resent. To apply, rerun with --execute.");
+            : "Nothing was resent. To apply, rerun with --execute.";
+
+        // Scripts count records with a JSON preview.
+        output.EndPlan(end, changesAnything: !isExecuted && _planned > 0 && !output.IsJson);
         var excludes = resender.RejectedCount > 0 && (IsBlocked || !isExecuted);
         output.Document(json =>
         {
             json.WriteBoolean("executed", isExecuted);
             resender.WriteJson(json);
+            FieldQuery.WriteUncompared(json, _uncompared);
             json.WriteString("remaining", _remaining.ToString());
             json.WriteString("remainingWithoutRejected", $"{(excludes ? _others : _remaining)}");
         });

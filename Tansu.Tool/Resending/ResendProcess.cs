@@ -7,7 +7,8 @@ namespace Tansu.Tool.Resending;
 internal static class ResendProcess
 {
     /// <summary>Runs the task until a signal stops it. After SIGHUP, a file also gets the resume point.</summary>
-    public static async Task<int> RunAsync(ClientSettings settings, ResendTask task, string version)
+    public static async Task<int> RunAsync(
+        ClientSettings settings, ResendTask task, string version, TextReader? terminal)
     {
         var output = new CommandOutput(Console.Out, Console.Error, settings.Json);
         var hangUp = new TaskCompletionSource();
@@ -21,9 +22,11 @@ internal static class ResendProcess
 
         try
         {
-            return await Interruption.RunUntilStoppedAsync(
+            var exitCode = await Interruption.RunUntilStoppedAsync(
                 stop => ResendCommand.RunAsync(settings, task, version, output, SaveAfterHangUp, stop),
                 () => hangUp.TrySetResult());
+            new Confirmation(settings.Consent, terminal, output, Console.Error).FailIfPending();
+            return output.HasFailed ? 1 : exitCode;
         }
         catch (IOException) when (hangUp.Task.IsCompleted)
         {

@@ -18,6 +18,9 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
     /// <inheritdoc cref="FieldQuery.FixedTimes"/>
     public IEnumerable<string> FixedTimes => _filter.Fields.FixedTimes;
 
+    /// <inheritdoc cref="FieldQuery.Uncompared"/>
+    public long Uncompared => _filter.Fields.Uncompared;
+
     /// <inheritdoc cref="RecordFilter.ReportFields"/>
     public void ReportFields() => _filter.ReportFields(output.Notice);
 

@@ -10,7 +10,8 @@ namespace Tansu.Tool.Schemas;
 
 /// <summary>The schema that a key or value names. An id needs its topic, since each context has its own ids.</summary>
 /// <remarks>Without an id and a GUID, it stands for the topic's subject and the schemas of unframed data.</remarks>
-internal readonly record struct NamedSchema(string Topic, bool IsKey, int? Id = null, Guid? Guid = null);
+internal readonly record struct NamedSchema(
+    string Topic, bool IsKey, int? Id = null, Guid? Guid = null, bool MayBeNumber = false);
 
 /// <summary>Turns keys and values into JSON, by the schemas of a registry.</summary>
 internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, bool isReadable, TextWriter errors)
@@ -18,12 +19,9 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     private const int MaxCachedBytes = 128 * 1024 * 1024;
     private const int MaxNotes = 10;
 
-    /// <summary>The number of a subject's newest versions that are tried on unframed data.</summary>
-    private const int MaxVersions = 32;
-
     // Without a schema, an entry has the reason.
     private readonly Dictionary<NamedSchema, (Schema? Schema, string? Problem)> _schemas = [];
-    private readonly Dictionary<NamedSchema, (string Name, Schema[] Unframed)> _subjects = [];
+    private readonly Dictionary<NamedSchema, (TopicSubject Subject, SchemaVersion[] Unframed)> _subjects = [];
     private readonly HashSet<string> _noted = [];
     private readonly ArrayBufferWriter<byte> _key = new();
     private readonly ArrayBufferWriter<byte> _value = new();
@@ -35,8 +33,8 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     /// <summary>The topic whose subjects were last looked up, which saves two lookups for each record.</summary>
     private string? _topic;
 
-    private Schema[]? _unframedKeys;
-    private Schema[]? _unframedValues;
+    private SchemaVersion[]? _unframedKeys;
+    private SchemaVersion[]? _unframedValues;
 
     /// <summary>Whether keys are decoded. If not, their schemas are never fetched.</summary>
     public bool DecodesKeys { get; init; } = true;
@@ -65,7 +63,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         if (name.Id is not { } id)
         {
             var subject = await TopicSubject.ReadAsync(admin, name.Topic, name.IsKey, cancellationToken);
-            _subjects[name] = (subject.Name, subject.IsUnframed ? await VersionsAsync(subject, cancellationToken) : []);
+            _subjects[name] = (subject, subject.IsUnframed ? await VersionsAsync(subject, cancellationToken) : []);
             _topic = null;
             return;
         }
@@ -103,27 +101,24 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
             return null;
         }
 
-        // A topic without framing may still have earlier records with an id.
         var json = isKey ? _key : _value;
-        string? problem = null;
-        if (Framing.TryRead(record, isKey, out var framing))
+        var hasId = Framing.TryRead(record, isKey, out var framing);
+        var choice = new SchemaChoice(payload, hasId ? framing : null, isKey);
+        choice.OfferAll(UnframedOf(partition.Topic, isKey));
+        var (schema, problem) = ((Schema?)null, choice.Problem);
+        if (choice.Chosen is var (version, read))
         {
-            var (schema, absence) = _schemas[new(partition.Topic, isKey, framing.Id, framing.SchemaGuid)];
-            problem = schema is null ? absence : TryDecode(framing, schema, json, hasAllFields);
-            if (problem is null)
-            {
-                return json.WrittenMemory;
-            }
+            schema = version.Schema;
+            framing = read;
+        }
+        else if (hasId && choice.Doubt is null)
+        {
+            (schema, problem) = _schemas[NameOf(partition.Topic, isKey, framing, payload)];
         }
 
-        foreach (var version in UnframedOf(partition.Topic, isKey)!)
+        if (schema is not null && (problem = TryDecode(framing, schema, json, hasAllFields)) is null)
         {
-            if (TryDecode(new(0, null, payload, IsFramed: false), version, json, hasAllFields) is not { } misfit)
-            {
-                return json.WrittenMemory;
-            }
-
-            problem ??= misfit;
+            return json.WrittenMemory;
         }
 
         FirstProblem ??= problem;
@@ -137,13 +132,24 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         return null;
     }
 
+    private static NamedSchema NameOf(string topic, bool isKey, in Framing framing, ReadOnlyMemory<byte> payload) =>
+        new(topic, isKey, framing.Id, framing.SchemaGuid, ForeignIds.MayBeNumber(framing, payload.Length));
+
     private async Task<(Schema? Schema, string? Problem)> FindAsync(
         NamedSchema name, int id, CancellationToken cancellationToken)
     {
         // Small binary numbers look like the id 0, which no registry gives.
+        var own = _subjects[new(name.Topic, name.IsKey)].Subject;
         var found = name.Guid is { } guid ? await registry.SchemaAsync(guid, cancellationToken)
-            : id > 0 ? await registry.SchemaAsync(id, _subjects[new(name.Topic, name.IsKey)].Name, cancellationToken)
+            : id > 0 ? await registry.SchemaAsync(id, own.Name, cancellationToken)
             : null;
+        if (found is not null && name.MayBeNumber && !own.RequiresIds
+            && await registry.SubjectsOfAsync(found, cancellationToken) is var subjects
+            && ForeignIds.DoubtOf(name.Topic, name.IsKey, own.Name, subjects) is { } doubt)
+        {
+            return (null, doubt);
+        }
+
         var shown = name.Guid is null ? $"schema {id}" : $"schema {name.Guid}";
         try
         {
@@ -174,7 +180,7 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
     }
 
     // Returns null until the subject has been fetched.
-    private Schema[]? UnframedOf(string topic, bool isKey)
+    private SchemaVersion[]? UnframedOf(string topic, bool isKey)
     {
         if (topic != _topic)
         {
@@ -188,13 +194,18 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
 
     private NamedSchema? Missing(string topic, in Record record, bool isKey)
     {
-        if ((isKey ? record.Key : record.Value) is not null && UnframedOf(topic, isKey) is null)
+        if ((isKey ? record.Key : record.Value) is not { } payload)
+        {
+            return null;
+        }
+
+        if (UnframedOf(topic, isKey) is null)
         {
             return new(topic, isKey);
         }
 
         return Framing.TryRead(record, isKey, out var framing)
-            && new NamedSchema(topic, isKey, framing.Id, framing.SchemaGuid) is var name
+            && NameOf(topic, isKey, framing, payload) is var name
             && !_schemas.ContainsKey(name)
             ? name
             : null;
@@ -204,21 +215,25 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
         SchemaFormats.ParseStored(found.Format, found.Text, await registry.ReferencesAsync(found, cancellationToken));
 
     /// <summary>
-    /// Fetches a subject's binary schemas, newest first, as tables try them. Unframed JSON is readable as it is, so it
-    /// is never rewritten, and a failure of the registry does not end the command.
+    /// Fetches a subject's binary schemas. Unframed JSON is readable as it is, so it is never rewritten, and a failure
+    /// of the registry does not end the command.
     /// </summary>
-    private async Task<Schema[]> VersionsAsync(TopicSubject subject, CancellationToken cancellationToken)
+    private async Task<SchemaVersion[]> VersionsAsync(TopicSubject subject, CancellationToken cancellationToken)
     {
-        var schemas = new List<Schema>();
+        var schemas = new List<SchemaVersion>();
         try
         {
             var versions = await registry.VersionsAsync(subject.Name, withDeleted: true, cancellationToken);
-            foreach (var version in versions.OrderDescending().Take(MaxVersions))
+            var live = (await registry.VersionsAsync(subject.Name, withDeleted: false, cancellationToken)).ToHashSet();
+            var inOrder = SchemaChoice.InOrder(versions, static one => one, one => !live.Contains(one));
+            foreach (var version in inOrder.Take(SchemaChoice.MaxVersions))
             {
                 var found = await registry.SearchAsync(subject.Name, version, withDeleted: true, cancellationToken);
                 if (found is { Format: not "JSON" })
                 {
-                    schemas.Add(await ParseAsync(found, cancellationToken));
+                    var schema = (await ParseAsync(found, cancellationToken)).WithMessage(subject.Message);
+                    Guid? guid = Guid.TryParse(found.SchemaGuid, out var parsed) ? parsed : null;
+                    schemas.Add(new(version, found.Id, guid, !live.Contains(version), schema));
                 }
             }
         }

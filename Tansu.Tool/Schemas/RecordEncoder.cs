@@ -51,7 +51,7 @@ internal sealed class RecordEncoder(string subject, int? id, Schema schema, bool
                 var references = await registry.ReferencesAsync(latest, cancellationToken);
                 var schema = SchemaFormats.ParseStored(latest.Format, latest.Text, references);
                 var ofTopic = await TopicSubject.ReadAsync(admin, task.Topic, isKey, cancellationToken);
-                return new(subject, ofTopic.IsUnframed ? null : latest.Id, schema, isKey)
+                return new(subject, ofTopic.IsUnframed ? null : latest.Id, schema.WithMessage(ofTopic.Message), isKey)
                 {
                     Ambiguity = AmbiguityOf(subject, latest.Version, schema.Format),
                 };

@@ -32,6 +32,18 @@ internal sealed class CommandOutput(TextWriter output, TextWriter errors, bool j
     /// <summary>Whether any failure was reported.</summary>
     public bool HasFailed { get; private set; }
 
+    /// <summary>Whether a plan has shown a change that was not made.</summary>
+    public bool HasPendingChange { get; private set; }
+
+    /// <summary>Ends a plan that was not applied.</summary>
+    /// <param name="line">The line for people, which says how to apply it.</param>
+    /// <param name="changesAnything">Whether applying it would make a difference.</param>
+    public void EndPlan(string line, bool changesAnything = true)
+    {
+        HasPendingChange |= changesAnything;
+        Line(line);
+    }
+
     /// <summary>Reports a failure.</summary>
     /// <param name="what">The failure and its reason.</param>
     /// <param name="hint">A further sentence, with a blank before it.</param>

@@ -93,6 +93,15 @@ internal sealed class Confirmation(Consent consent, TextReader? answers, Command
         return await AskAsync(answers, cancellationToken);
     }
 
+    /// <summary>Fails a script that has only planned a change, unless it has asked for a dry run.</summary>
+    public void FailIfPending()
+    {
+        if (consent.IsAsked && answers is null && output is { HasPendingChange: true, HasFailed: false })
+        {
+            output.Fail("nothing was changed; use --execute to apply the plan, or --dry-run to only show it");
+        }
+    }
+
     /// <summary>Names the losses of a plan on standard error. Returns whether there are any.</summary>
     public bool Warn(ChangePlan? plan)
     {

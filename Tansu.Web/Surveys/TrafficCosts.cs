@@ -29,6 +29,12 @@ internal sealed class TrafficCosts
     private static readonly TimeSpan Window = TimeSpan.FromHours(1);
     private static readonly TimeSpan SampleEvery = TimeSpan.FromMinutes(5);
 
+    /// <summary>The time after a start whose requests are no steady load, with the first maintenance run.</summary>
+    private static readonly TimeSpan Startup = TimeSpan.FromMinutes(2);
+
+    /// <summary>The startup leaves the window at this age, before the tool accepts the measurement.</summary>
+    private static readonly TimeSpan StartupWindow = TimeSpan.FromMinutes(4);
+
     private readonly Cluster _cluster;
     private readonly BrokerSettings _settings;
     private readonly BrokerUsage _usage;
@@ -43,6 +49,9 @@ internal sealed class TrafficCosts
 
     /// <summary>The sums at the start of the present interval.</summary>
     private Sums _rolled;
+
+    /// <summary>Whether the first sample is still that of the broker's start.</summary>
+    private bool _hasStartup = true;
 
     public TrafficCosts(
         Cluster cluster,
@@ -71,7 +80,13 @@ internal sealed class TrafficCosts
         {
             _rolled = SumsNow();
             _usage.Roll();
-            if (Since(_samples[^1].Sums) >= SampleEvery)
+            if (_hasStartup && _samples.Count > 1 && Since(_samples[0].Sums) >= StartupWindow)
+            {
+                _hasStartup = false;
+                _samples.RemoveAt(0);
+            }
+
+            if (Since(_samples[^1].Sums) >= (_hasStartup && _samples.Count == 1 ? Startup : SampleEvery))
             {
                 _samples.Add(new(_rolled, [.. CostsOf(_rolled)]));
                 _samples.RemoveRange(0, Math.Max(0, _samples.FindLastIndex(one => Since(one.Sums) >= Window)));

@@ -207,7 +207,8 @@ internal sealed class ClusterCalls(
         return (request.Method, request.Path) switch
         {
             (_, "/api/top") => SurveyTask.NewShowTop(Words("words"), Count(20), request.Parameter("sort") ?? ""),
-            (_, "/api/cost") => SurveyTask.NewShowCost(Array.ConvertAll(Words("prices"), PriceOf)),
+            (_, "/api/cost") => SurveyTask.NewShowCost(
+                Array.ConvertAll(Words("prices"), PriceOf), request.Parameter("force") == "true"),
             ("DELETE", _) => SurveyTask.NewEndConnection(request.Required("id")),
             _ => SurveyTask.NewListConnections(Words("words"), Count(500)),
         };

@@ -8,6 +8,7 @@ using Tansu.Engine;
 using Tansu.Engine.Schemas;
 using Tansu.Engine.Work;
 using Tansu.Schemas;
+using Tansu.Schemas.Formats;
 using Tansu.Tool.Schemas;
 using Tansu.Tool.Terminal;
 using Tansu.Web.Http;
@@ -25,6 +26,9 @@ internal sealed class ConsoleSchemas(
         new(authorizer, new Requester(user.Principal, user.Address), user.Groups, user.TimeProvider);
     private Task<RegistryState>? _state;
     private Task<RegistryState>? _recent;
+
+    /// <summary>The state in which <see cref="FindAsync"/> has last searched.</summary>
+    private RegistryState _searched = Registry.initial;
 
     /// <summary>Whether the cluster has ever had a schema. Costs no request to the store.</summary>
     public bool IsInUse => cluster.Catalog.HasSchemaLog;
@@ -86,17 +90,13 @@ internal sealed class ConsoleSchemas(
     }
 
     /// <summary>The subject of a topic whose keys or values have no framing; null for any other topic.</summary>
-    public string? UnframedSubjectOf(string topic, bool isKey)
-    {
-        var part = isKey ? "key" : "value";
-        return ConfigOf(topic, $"confluent.{part}.schema.validation") == "true" ? null : NamedSubjectOf(topic, part);
-    }
+    public string? UnframedSubjectOf(string topic, bool isKey) =>
+        RequiresIds(topic, isKey) ? null : NamedSubjectOf(topic, PartOf(isKey));
 
     /// <summary>Finds the schema that a key or value names; null if there is none that the user may read.</summary>
     public async Task<RegisteredSchema?> FindAsync(string topic, bool isKey, int id, Guid? schemaGuid)
     {
-        var part = isKey ? "key" : "value";
-        var subject = NamedSubjectOf(topic, part) ?? $"{topic}-{part}";
+        var subject = SubjectOf(topic, isKey);
 
         // Ask a recent state first: many binary keys look like an id, and must not cost a request to the store.
         var state = await (_recent ??= Schemas.RecentAsync().AsTask());
@@ -106,15 +106,44 @@ internal sealed class ConsoleSchemas(
             state = await StateAsync();
         }
 
+        _searched = _state is null ? state : await _state;
         return SchemaSearch.uses(id, schemaGuid, subject, state).Select(static use => use.Item1)
             .FirstOrDefault(_access.MayRead) is { } readable
             ? await Schemas.FindAsync(state, id, schemaGuid, readable)
             : null;
     }
 
-    /// <summary>Finds the latest schema of a subject; null if there is none that the user may read.</summary>
-    public async Task<RegisteredSchema?> LatestAsync(string subject) =>
-        _access.MayRead(subject) ? await Schemas.LatestAsync(subject) : null;
+    /// <summary>See <see cref="ForeignIds.DoubtOf"/>. The id is one that <see cref="FindAsync"/> has found.</summary>
+    public string? DoubtOf(string topic, bool isKey, int id)
+    {
+        var own = SubjectOf(topic, isKey);
+        var subjects = SchemaSearch.uses(id, null, own, _searched).Select(static use => use.Item1);
+        return RequiresIds(topic, isKey)
+            ? null
+            : ForeignIds.DoubtOf(topic, isKey, SchemaSearch.resolve(own, _searched), subjects);
+    }
+
+    /// <summary>Loads the versions for a topic's unframed data; none if the user may not read them.</summary>
+    /// <param name="topic">The topic.</param>
+    /// <param name="isKey">Whether the data are keys.</param>
+    /// <param name="maxBytes">The memory after which no older version is loaded.</param>
+    public async Task<SchemaVersion[]> VersionsAsync(string topic, bool isKey, long maxBytes)
+    {
+        var subject = SubjectOf(topic, isKey);
+        var state = await (_recent ??= Schemas.RecentAsync().AsTask());
+        state = state.Subjects.ContainsKey(subject) ? state : await StateAsync();
+        var all = _access.MayRead(subject) ? Registry.versions(subject, true, state) : [];
+        var loaded = new List<SchemaVersion>();
+        foreach (var one in SchemaChoice.InOrder(all, static one => one.Number, static one => one.IsDeleted)
+            .Take(SchemaChoice.MaxVersions).TakeWhile(_ => maxBytes > 0))
+        {
+            var schema = (await Schemas.ParsedAsync(state, subject, one)).Schema.WithMessage(MessageOf(topic, isKey));
+            loaded.Add(new(one.Number, one.Id, one.SchemaGuid, one.IsDeleted, schema));
+            maxBytes -= schema.HeapBytes;
+        }
+
+        return [.. loaded];
+    }
 
     /// <summary>Makes a key or value of JSON, by the latest schema of a subject, or else by a schema's id.</summary>
     /// <exception cref="SchemaException">The JSON does not fit the schema.</exception>
@@ -138,7 +167,7 @@ internal sealed class ConsoleSchemas(
         try
         {
             using var document = JsonDocument.Parse(text);
-            var datum = schema.Encode(document.RootElement, isFramed);
+            var datum = schema.WithMessage(MessageOf(topic, isKey)).Encode(document.RootElement, isFramed);
             return isFramed ? Framing.Write(id, datum) : datum;
         }
         catch (JsonException malformed)
@@ -159,6 +188,17 @@ internal sealed class ConsoleSchemas(
         var content = await Schemas.ContentAsync(state, version.SchemaGuid);
         return RecordEncoder.AmbiguityOf(subject, version.Number, content.Format);
     }
+
+    private static string PartOf(bool isKey) => isKey ? "key" : "value";
+
+    private bool RequiresIds(string topic, bool isKey) =>
+        ConfigOf(topic, $"confluent.{PartOf(isKey)}.schema.validation") == "true";
+
+    private string MessageOf(string topic, bool isKey) =>
+        ConfigOf(topic, $"tansu.{PartOf(isKey)}.schema.message") ?? "";
+
+    private string SubjectOf(string topic, bool isKey) =>
+        NamedSubjectOf(topic, PartOf(isKey)) ?? $"{topic}-{PartOf(isKey)}";
 
     private string? NamedSubjectOf(string topic, string part) =>
         ConfigOf(topic, $"tansu.{part}.schema.subject") is { Length: > 0 } subject ? SubjectName.qualify("", subject) : null;

@@ -136,7 +136,11 @@ internal sealed record LoadPoint(double MegabytesPerSecond, bool IsCarried, doub
     /// <returns>Null if the program lacks the command.</returns>
     private static async Task<Bill?> BillAsync(string program, Fleet fleet)
     {
-        if (await RunToolAsync(program, "cost", "--json", "-b", fleet.Bootstrap) is not ['{', ..] output)
+        // Releases up to 0.10.0 have no --force, and need none.
+        var output = await RunToolAsync(program, "cost", "--force", "--json", "-b", fleet.Bootstrap) is ['{', ..] forced
+            ? forced
+            : await RunToolAsync(program, "cost", "--json", "-b", fleet.Bootstrap);
+        if (output is not ['{', ..])
         {
             return null;
         }

@@ -58,7 +58,9 @@ internal static class BillBenchmark
     private static async Task<double> EstimateAsync(FleetBroker broker)
     {
         using var tool = OtherProcess.Begin(
-            Path.GetFullPath(OtherProcess.BrokerProgram), ["cost", "--json", "-b", $"{broker.Address}"], port: 0);
+            Path.GetFullPath(OtherProcess.BrokerProgram),
+            ["cost", "--force", "--json", "-b", $"{broker.Address}"],
+            port: 0);
         using var report = JsonDocument.Parse(await tool.Output);
         return report.RootElement.GetProperty("dollars").GetDouble();
     }

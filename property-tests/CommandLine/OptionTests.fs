@@ -553,8 +553,23 @@ let private files =
             Expect.equal (options.Get BrokerFlags.ClusterId) "x" "single quotes"
             Expect.equal (options.Get BrokerFlags.LoggingLevel) LogLevel.Debug "comment after the value"
 
-        testCase "a line that says nothing is named"
-        <| fun () -> Expect.stringContains (fst (refusal [] [] "A=1\nnonsense")) ".env line 2" "line"
+        testCase "an invalid line is named if it may be a setting, and otherwise skipped"
+        <| fun () ->
+            for line in
+                [
+                    "STORAGE_ENGINE s3://a"
+                    "set SHARDS=2"
+                    "storage-engine=s3://a"
+                    "AWS_PROFILE: a"
+                ] do
+                Expect.stringContains (fst (refusal [] [] $"A=1\n{line}")) ".env line 2" line
+
+            Expect.equal (clusterId [] [] "nonsense\napp.name=a\nCLUSTER_ID=x") "x" "another application's lines"
+
+        testCase "a quoted value may span lines, but a stray quote swallows none"
+        <| fun () ->
+            Expect.equal (clusterId [] [] "CLUSTER_ID=x\nKEY='a\nCLUSTER_ID=y\nb' # end") "x" "inside the value"
+            Expect.equal (clusterId [] [] "A=\"a\nCLUSTER_ID=x\nB=\"b\"") "x" "a stray quote"
 
         testCase "variables that the environment lacks are handed on"
         <| fun () ->

@@ -370,7 +370,7 @@ let private protection =
         Expect.isFalse (secret.Contains "secret") "a password in the address is not repeated"
 
 let private dotEnv =
-    testCase "BOOTSTRAP_SERVER may stand in .env, and a line there that says nothing is named"
+    testCase "BOOTSTRAP_SERVER may stand in .env, and only its own invalid line there is an error"
     <| fun () ->
         let parse text =
             CommandLine.Parse([| "topic"; "list" |], "1.2.3", Func<_, _>(fun _ -> null), text)
@@ -379,7 +379,17 @@ let private dotEnv =
         | UseCluster(settings, _) -> Expect.equal settings.BootstrapServers [| endpoint "a" 1 |] "the file's"
         | other -> failtest $"{other}"
 
-        match parse "?" with
+        for foreign in
+            [
+                "?"
+                "LOG_LEVEL: debug"
+                "app.name=x"
+                "A=\"x\nBOOTSTRAP_SERVER y\n\""
+                "NAME=f\uFFFDr"
+            ] do
+            Expect.isTrue (parse foreign).IsUseCluster foreign
+
+        match parse "BOOTSTRAP_SERVER: a:1" with
         | Refuse(line, 1) -> Expect.stringContains line ".env line 1" "line"
         | other -> failtest $"{other}"
 
@@ -587,8 +597,8 @@ let private forgottenValues =
 let private escapes =
     testCase "a format has only the escapes of its help, and any other backslash stays"
     <| fun () ->
-        match taskOf [ "cat"; "consume"; "t"; "--format"; @"\n\r\t\01\\n\x41\x80\u0041\q\x4\" ] with
-        | ConsumeRecords asked -> Expect.equal asked.Format ("\n\r\t\0001" + @"\nA\x80\u0041\q\x4\") "format"
+        match taskOf [ "cat"; "consume"; "t"; "--format"; @"%v\n\r\t\01\\n\x41\x80\u0041\q\x4\" ] with
+        | ConsumeRecords asked -> Expect.equal asked.Format ("%v\n\r\t\0001" + @"\nA\x80\u0041\q\x4\") "format"
         | other -> failtest $"{other}"
 
 let tests =

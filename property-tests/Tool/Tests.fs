@@ -14,6 +14,7 @@ let tests =
         ClientText.tests
         RecordText.tests
         Fields.tests
+        Readings.tests
         SavedText.tests
         Properties.tests
         OperationForms.tests
@@ -59,6 +60,7 @@ let tests =
             Undoing.tests
             Tier.all ReturningTables.tests
             Tier.all Asking.tests
+            Scripts.tests
             Copying.tests
             Tier.all CopyStatus.tests
             ClusterFiles.tests

@@ -33,6 +33,8 @@ exports.surveys = async ({ page, kafka, see, row, open, press, type }) => {
     await look(page, 'group');
 
     await open('Cost');
+    await see('Too early for an estimate');
+    await press('Estimate anyway');
     await row(/PUT and LIST requests AWS S3 Standard.* [\d,]+ requests \$0.005 per 1,000 requests /);
     await press('Change prices');
     await type('put:', '10');

@@ -1,3 +1,4 @@
+using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
@@ -18,14 +19,15 @@ internal sealed class FieldQuery
     private readonly RecordField[] _fields;
     private readonly KnownPaths _known = new();
     private bool _lacksFields;
+    private string? _firstUncompared;
 
     /// <summary>Creates the query of `--where`, `--fields` and `--csv`.</summary>
     public FieldQuery(FieldCondition[] conditions, FieldPath[] columns, bool isCsv)
     {
         // A time such as -10m stays the same from a preview to its execution.
         var nowMs = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
-        _tests = Array.ConvertAll(conditions, condition => new FieldTest(condition, nowMs));
-        _columns = Array.ConvertAll(columns, static path => new RecordField(path));
+        _tests = Array.ConvertAll(conditions, condition => new FieldTest(condition, Schemas, nowMs));
+        _columns = Array.ConvertAll(columns, path => new RecordField(path, Schemas));
         Row = new(isCsv && columns.Length == 0
             ? [new("topic"), new("partition"), new("offset"), new("timestamp"), new("key"), new("value")]
             : _columns);
@@ -38,6 +40,17 @@ internal sealed class FieldQuery
 
     /// <summary>Formats the columns.</summary>
     public FieldRow Row { get; }
+
+    /// <summary>The schemas of the current record, which the caller sets before it is tested or formatted.</summary>
+    public RecordSchemas Schemas { get; } = new();
+
+    /// <summary>The records that no condition has excluded for certain, and that one could not compare.</summary>
+    public long Uncompared { get; private set; }
+
+    /// <summary>The remark on those records; null if there are none.</summary>
+    public string? UncomparedNote => Uncompared == 0 ? null
+        : $"{Uncompared} record{(Uncompared == 1 ? "" : "s")} could not be compared, since the data has another type "
+            + $"or is not decoded. The first is {_firstUncompared}";
 
     public bool ReadsKeys { get; }
 
@@ -55,17 +68,37 @@ internal sealed class FieldQuery
     /// <summary>Whether <see cref="Accepts"/> has nothing to test or to learn.</summary>
     public bool IsIdle => _tests.Length == 0 && !_lacksFields;
 
+    /// <summary>Writes a number of such records as the property `uncompared`, unless there are none.</summary>
+    public static void WriteUncompared(Utf8JsonWriter json, long count)
+    {
+        if (count > 0)
+        {
+            json.WriteNumber("uncompared", count);
+        }
+    }
+
     /// <summary>Whether a record meets all conditions.</summary>
     public bool Accepts(TopicPartition source, in Record decoded)
     {
         var holds = true;
+        var isExcluded = false;
+        FieldTest? undecided = null;
         foreach (var test in _tests)
         {
             // Test even a rejected record, or a later condition would seem to match nothing.
-            if (holds || !test.IsSettled)
+            if (!isExcluded || !test.IsSettled)
             {
-                holds &= test.Holds(source, decoded);
+                var isMet = test.Holds(source, decoded);
+                holds &= isMet;
+                isExcluded |= !isMet && !test.IsUncompared;
+                undecided ??= test.IsUncompared ? test : null;
             }
+        }
+
+        if (undecided is not null && !isExcluded)
+        {
+            Uncompared++;
+            _firstUncompared ??= $"offset {decoded.Offset} of partition {source.Partition}, for {undecided.Text}";
         }
 
         HasScanned = true;

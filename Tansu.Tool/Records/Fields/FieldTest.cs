@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Text;
+using System.Text.Unicode;
 using Tansu.Client;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
@@ -39,10 +40,13 @@ internal sealed class FieldTest
     private bool _hasMetTime;
     private bool _hasMetOffset;
 
-    public FieldTest(FieldCondition condition, long nowMs)
+    /// <summary>Whether the current record has a value of another type than the operand's.</summary>
+    private bool _hasOtherType;
+
+    public FieldTest(FieldCondition condition, RecordSchemas schemas, long nowMs)
     {
         var comparison = condition.Comparison;
-        Field = new(condition.FieldPath);
+        Field = new(condition.FieldPath, schemas);
         Text = Field.Text + comparison + condition.Operand;
         _visitor = (value, isJson) => Accepts(value, isJson, RecordField.MaxArrays);
         _operand = Encoding.UTF8.GetBytes(condition.Operand);
@@ -72,6 +76,9 @@ internal sealed class FieldTest
 
     /// <summary>The condition with a date in place of a time such as -10m; null if it has no such time.</summary>
     public string? WithFixedTime { get; }
+
+    /// <summary>Whether the last record's result rests on a value that could not be compared.</summary>
+    public bool IsUncompared { get; private set; }
 
     /// <summary>Whether records have shown that the condition works, so that it needs no more of them.</summary>
     public bool IsSettled => _hasHeld && !MayExcludeNone;
@@ -107,7 +114,10 @@ internal sealed class FieldTest
     /// <summary>Whether a record meets the condition. A record without the field never does.</summary>
     public bool Holds(TopicPartition source, in Record record)
     {
-        var holds = Field.Visit(source, record, _visitor) ? !_isNegated : _isNegated && Field.Count > 0;
+        _hasOtherType = false;
+        var isMet = Field.Visit(source, record, _visitor);
+        var holds = isMet ? !_isNegated : _isNegated && Field.Count > 0;
+        IsUncompared = !isMet && (_hasOtherType || Field.IsBlocked);
         _hasHeld |= holds;
         _hasExcluded |= !holds && Field.Count > 0;
         return holds;
@@ -128,7 +138,7 @@ internal sealed class FieldTest
         {
             for (var elements = new JsonItems(value); elements.MoveNext();)
             {
-                if (Accepts(JsonTokens.First(elements.Rest), isJson, arraysLeft - 1))
+                if (Accepts(Field.Unwrap(JsonTokens.First(elements.Rest)), isJson, arraysLeft - 1))
                 {
                     return true;
                 }
@@ -146,20 +156,33 @@ internal sealed class FieldTest
             return AcceptsOrder(time.CompareTo(wanted));
         }
 
+        var hasNoType = isNull || (isJson && value is [(byte)'[', ..]);
         if (!IsOrder)
         {
-            return text.SequenceEqual(_operand)
+            var isEqual = text.SequenceEqual(_operand)
                 ? !(isNull && _isQuoted)
                 : _isNumber && !HasLeadingZero(text) && JsonTokens.IsNumber(text, out var near)
                     && Compare(text, near) == 0;
+            _hasOtherType |= !isEqual && !hasNoType && CannotEqual(value, text, isJson);
+            return isEqual;
         }
 
         // As text, -10m would be before every date.
-        return !isNull && !(isJson && value is [(byte)'[' or (byte)'{', ..])
+        var rounded = 0.0;
+        var isComparable = !hasNoType && !(isJson && value is [(byte)'{', ..])
             && (_isLikeTime || (_time is null && !isTimestamp))
-            && JsonTokens.IsNumber(text, out var rounded) == _isNumber
-            && AcceptsOrder(_isNumber ? Compare(text, rounded) : text.SequenceCompareTo(_operand));
+            && JsonTokens.IsNumber(text, out rounded) == _isNumber;
+        _hasOtherType |= !isComparable && !hasNoType;
+        return isComparable && AcceptsOrder(_isNumber ? Compare(text, rounded) : text.SequenceCompareTo(_operand));
     }
+
+    // Different text is unequal. An object, undecoded bytes, or a time in another form may still mean the operand.
+    private bool CannotEqual(ReadOnlySpan<byte> value, ReadOnlySpan<byte> text, bool isJson) =>
+        !_operand.AsSpan().SequenceEqual("null"u8)
+        && ((value is [(byte)'{', ..] && Field.Part != RecordPart.Header && _operand is not [(byte)'{', ..])
+            || (!isJson && (text.Contains((byte)0) || !Utf8.IsValid(text)))
+            || (_isNumber && FieldTimes.Of(text) is not null)
+            || (_time is not null && !_isQuoted && JsonTokens.IsNumber(text, out _)));
 
     private bool AcceptsOrder(int order)
     {

@@ -29,13 +29,15 @@ internal sealed class RecordField
     public const int MaxArrays = 4;
 
     private readonly byte[][] _names;
+    private readonly RecordSchemas _schemas;
 
     /// <summary>Whether the path is a word such as `timestamp`, for which the value's own field comes first.</summary>
     private readonly bool _prefersValue;
 
     /// <summary>Creates the field of a path.</summary>
-    public RecordField(FieldPath path)
+    public RecordField(FieldPath path, RecordSchemas schemas)
     {
+        _schemas = schemas;
         var names = path.PathNames;
         var part = path.StartsInValue ? null : PartOf(names[0]);
         _prefersValue = names.Length == 1 && part is not (null or RecordPart.Key or RecordPart.Header);
@@ -51,6 +53,7 @@ internal sealed class RecordField
     /// <summary>Creates the field of a whole part, whatever fields the value has.</summary>
     public RecordField(string name)
     {
+        _schemas = new();
         _names = [];
         Part = PartOf(name).GetValueOrDefault();
         Text = name;
@@ -69,6 +72,9 @@ internal sealed class RecordField
     /// <summary>The number of values that the last visit has found.</summary>
     public int Count { get; private set; }
 
+    /// <summary>Whether the last visit has met data without fields, such as text or undecoded bytes.</summary>
+    public bool IsBlocked { get; private set; }
+
     /// <summary>The part that a path's first name stands for; null for an ordinary name.</summary>
     public static RecordPart? PartOf(string name) => name switch
     {
@@ -86,6 +92,7 @@ internal sealed class RecordField
     public bool Visit(TopicPartition source, in Record record, FieldVisitor visitor)
     {
         Count = 0;
+        IsBlocked = false;
         if (Part == RecordPart.Header)
         {
             return VisitHeaders(record, visitor);
@@ -105,7 +112,8 @@ internal sealed class RecordField
         {
             // Decoding puts a string in quotes.
             var whole = Part == RecordPart.Key ? record.Key : record.Value;
-            return OfferWhole(whole, isJson: whole is { Span: [(byte)'"', .., (byte)'"'] }, visitor);
+            var bare = whole is { } bytes ? Unwrap(bytes.Span) : "null"u8;
+            return Offer(bare, isJson: whole is null || bare is [(byte)'"', .., (byte)'"'], visitor);
         }
 
         var text = Part switch
@@ -117,6 +125,9 @@ internal sealed class RecordField
         };
         return text is not null && Offer(Encoding.UTF8.GetBytes(text), isJson: false, visitor);
     }
+
+    /// <summary>Returns a value of the field without the name of its union's branch.</summary>
+    public ReadOnlySpan<byte> Unwrap(ReadOnlySpan<byte> json) => _schemas.Unwrap(Part, json);
 
     private bool VisitHeaders(in Record record, FieldVisitor visitor)
     {
@@ -136,18 +147,22 @@ internal sealed class RecordField
     {
         if (step == _names.Length)
         {
-            return Offer(JsonTokens.First(json), isJson: true, visitor);
+            return Offer(Unwrap(JsonTokens.First(json)), isJson: true, visitor);
         }
 
         if (json is not [(byte)'{' or (byte)'[', ..])
         {
+            IsBlocked |= !_prefersValue && !json.IsEmpty && !JsonTokens.First(json).SequenceEqual("null"u8);
             return false;
         }
 
         var items = new JsonItems(json);
         if (json[0] == '{')
         {
-            return items.MoveTo(_names[step]) && Descend(items.Rest, step + 1, arraysLeft, visitor);
+            // A path may name the branch of a union, but need not.
+            return items.MoveTo(_names[step])
+                ? Descend(items.Rest, step + 1, arraysLeft, visitor)
+                : Unwrap(json) is var inner && inner.Length < json.Length && Descend(inner, step, arraysLeft, visitor);
         }
 
         var isIndex = int.TryParse(_names[step], NumberStyles.None, CultureInfo.InvariantCulture, out var index);

@@ -27,9 +27,10 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
         task.AreBase64 ? null : new(registry, new(client), isReadable: true, TextWriter.Null) { DecodesValues = false };
 
     private readonly Stopwatch _sinceProgress = Stopwatch.StartNew();
+    private KeyMatches _matches = new([], []);
 
     // Offsets order a partition's records, and only timestamps order those of several.
-    private FoundKey? Newest => _lookup.Found.GroupBy(static one => one.Partition)
+    private FoundKey? Newest => _matches.Found.GroupBy(static one => one.Partition)
         .Select(static some => some.MaxBy(static one => one.Offset)!)
         .MaxBy(static one => (one.TimestampMs, one.Partition));
 
@@ -43,7 +44,7 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
         await SearchAsync(await StableEndsAsync(partitions, token), stopsAtNewest: true, token);
         if (Newest is not { HasValue: true } newest)
         {
-            var left = _lookup.Found.FirstOrDefault(static one => one.HasValue);
+            var left = _matches.Found.FirstOrDefault(static one => one.HasValue);
             output.Fail(Newest is null ? Missing(0)
                 : $"the key was deleted in {Place(Newest)}" + (left is null ? ""
                     : $", but has a value with no later timestamp in {Place(left)}; see `tansu cat consume --key`"));
@@ -78,7 +79,7 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
         }
 
         await SearchAsync(await SettledEndsAsync(partitions, token), stopsAtNewest: false, token);
-        FoundKey[] live = [.. _lookup.Found.Where(static one => one.HasValue)
+        FoundKey[] live = [.. _matches.Found.Where(static one => one.HasValue)
             .DistinctBy(static one => (one.Partition, one.Offset)).OrderBy(static one => (one.Wanted, one.Partition))];
         var values = live.Select(one => $"The key {task.WantedKeys[one.Wanted]} has a value in {Place(one)}.");
         if (live.Length > 0 && !await confirmation.GoesOnAsync(
@@ -109,7 +110,7 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
 
     private void Report(bool ifExists)
     {
-        var found = _lookup.Found.ToLookup(static one => one.Wanted);
+        var found = _matches.Found.ToLookup(static one => one.Wanted);
         int[] PartitionsOf(int wanted) =>
             [.. found[wanted].Where(static one => one.HasValue).Select(static one => one.Partition).Distinct().Order()];
 
@@ -145,12 +146,15 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
     {
         var latest = await StartPositions.LookUpAsync(new(client), partitions, KafkaAdmin.Latest, token);
         return await client.RetryAsync(
-            async again => await StableEndsAsync(partitions, again) is var stable
-                && partitions.TrueForAll(one => stable[one] >= latest[one])
-                ? stable
-                : throw new KafkaClientException(
-                    $"an open transaction hides records of topic {task.KeyTopic}, so nothing was deleted; see "
-                    + "`tansu transaction list`", isRetriable: true),
+            async again =>
+            {
+                var stable = await StableEndsAsync(partitions, again);
+                var hidden = partitions.Select(one => KeyLookup.HiddenRecords(one.Partition, stable[one], latest[one]));
+                return hidden.OfType<string>().FirstOrDefault() is { } reason
+                    ? throw new KafkaClientException(
+                        $"{reason}, so nothing was deleted; see `tansu transaction list`", isRetriable: true)
+                    : stable;
+            },
             token);
     }
 
@@ -184,7 +188,7 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
                 ShowProgress(read += fetched.Offsets, total);
             }
 
-            _lookup.MatchByDefaults();
+            _matches = _lookup.Matches();
             ends = all.ToDictionary(static one => one, one => Math.Min(ends[one], from[one]));
 
             // Only a record with a later timestamp can replace a value, and the brokers know where those begin.
@@ -193,7 +197,7 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
                 : earliest;
         }
 
-        foreach (var remark in _lookup.SimilarKeys)
+        foreach (var remark in _matches.Similar)
         {
             output.Notice(remark);
         }
@@ -210,7 +214,7 @@ internal sealed class KeyCommands(KafkaClient client, RegistryClient registry, K
     {
         var time = StartPosition.NewFromTime(Math.Max(0, newest.TimestampMs));
         var starts = await StartPositions.FindAsync(client, [.. ends.Keys], time, token);
-        foreach (var found in _lookup.Found)
+        foreach (var found in _matches.Found)
         {
             starts[new(task.KeyTopic, found.Partition)] = long.MaxValue;
         }

@@ -9,7 +9,8 @@ namespace Tansu.Tool.Records;
 /// <summary>A key to look up.</summary>
 /// <param name="Bytes">Bytes that a stored key may have.</param>
 /// <param name="Text">The text or JSON that a stored key may have or decode to; null to compare only the bytes.</param>
-internal sealed record WantedKey(byte[] Bytes, byte[]? Text);
+/// <param name="DecodedBy">The schema from which the text came, whose defaults older keys get; null for none.</param>
+internal sealed record WantedKey(byte[] Bytes, byte[]? Text, Schema? DecodedBy = null);
 
 /// <summary>The last record of one encoding of a key in one partition. Compaction treats each as its own key.</summary>
 /// <param name="Wanted">The index of the key that was looked up.</param>
@@ -21,6 +22,11 @@ internal sealed record WantedKey(byte[] Bytes, byte[]? Text);
 /// <param name="Headers">The headers that name the key's schema, which its tombstone needs too.</param>
 internal sealed record FoundKey(
     int Wanted, int Partition, long Offset, long TimestampMs, bool HasValue, byte[] Key, RecordHeader[] Headers);
+
+/// <summary>The result of a lookup.</summary>
+/// <param name="Found">The last records of the keys.</param>
+/// <param name="Similar">Remarks on the first keys that differ from a wanted one only by some fields.</param>
+internal sealed record KeyMatches(FoundKey[] Found, string[] Similar);
 
 /// <summary>
 /// Finds keys among records that arrive in any order, for the tool and the console. A key with a schema is compared
@@ -47,18 +53,18 @@ internal sealed class KeyLookup(WantedKey[] keys)
     /// <summary>Called before a schema encodes a text of some length, so that the console can count memory.</summary>
     public Action<Schema, int>? OnEncode { get; init; }
 
-    /// <summary>The last records that were found.</summary>
-    public IReadOnlyCollection<FoundKey> Found => _found.Values;
-
-    /// <summary>Remarks on the first keys that differ from a wanted one only by added or removed fields.</summary>
-    public IEnumerable<string> SimilarKeys => _similar.Select(static one =>
-        $"the key {one.Key} in {one.Value} has other fields, and counts as another key");
-
     private HashSet<string> FieldNames => field ??=
     [
         .. _readings.SelectMany(static one => one).Where(static one => one.ValueKind == JsonValueKind.Object)
             .SelectMany(static one => one.EnumerateObject(), static (_, member) => member.Name),
     ];
+
+    /// <summary>The reason why a search cannot see all of a partition; null if it can.</summary>
+    /// <param name="partition">The partition.</param>
+    /// <param name="stableEnd">The offset before which no transaction is open.</param>
+    /// <param name="end">The offset up to which the search has to read.</param>
+    public static string? HiddenRecords(int partition, long stableEnd, long end) =>
+        stableEnd < end ? $"an open transaction hides records of partition {partition}" : null;
 
     /// <summary>Compares a record's key.</summary>
     /// <param name="partition">The record's partition.</param>
@@ -76,9 +82,10 @@ internal sealed class KeyLookup(WantedKey[] keys)
         var matches = _byBytes[stored];
         if (schema is not null && json.Length <= MaxDecodedBytes && Parse(json) is { } decoded)
         {
-            var (equal, similar) = _bySchema.TryGetValue(schema, out var known) ? known : Index(schema);
-            matches = matches.Concat(equal[Canonical(decoded)]);
-            if (!matches.Any() && similar.Contains(Canonical(decoded))
+            var (equal, similar) = Index(schema);
+            var canonical = Canonical(decoded);
+            matches = matches.Concat(equal[canonical]);
+            if (!matches.Any() && similar.Contains(canonical)
                 && !(_shorter.TryGetValue((partition, stored), out var other) && other.Last.Offset >= record.Offset))
             {
                 _shorter[(partition, stored)] = (FoundOf(-1, partition, record), decoded);
@@ -100,20 +107,28 @@ internal sealed class KeyLookup(WantedKey[] keys)
         }
     }
 
-    /// <summary>Finds keys of older schemas that equal a wanted one, given the defaults of a newer one.</summary>
-    public void MatchByDefaults()
+    /// <summary>
+    /// The matches among the records so far. They include keys of older schemas that equal a wanted one, given the
+    /// defaults of a newer schema.
+    /// </summary>
+    public KeyMatches Matches()
     {
+        Schema[] schemas = [.. _bySchema.Keys.Union(keys.Select(static key => key.DecodedBy).OfType<Schema>())];
         foreach (var ((partition, stored), (last, json)) in _shorter)
         {
-            foreach (var (schema, (equal, _)) in _bySchema)
+            foreach (var schema in schemas)
             {
-                foreach (var wanted in AsStored(schema, json) is { } full ? equal[Canonical(full)] : [])
+                foreach (var wanted in AsStored(schema, json) is { } full ? Index(schema).Equal[Canonical(full)] : [])
                 {
                     _found[(wanted, partition, stored)] = last with { Wanted = wanted };
                     _similar.Remove(json.GetRawText());
                 }
             }
         }
+
+        var remarks = _similar.Select(
+            static one => $"the key {one.Key} in {one.Value} has other fields, and counts as another key");
+        return new([.. _found.Values], [.. remarks]);
     }
 
     private static FoundKey FoundOf(int wanted, int partition, in Record record) => new(
@@ -175,6 +190,11 @@ internal sealed class KeyLookup(WantedKey[] keys)
 
     private (ILookup<string, int> Equal, HashSet<string> Similar) Index(Schema schema)
     {
+        if (_bySchema.TryGetValue(schema, out var known))
+        {
+            return known;
+        }
+
         var equal = IndexBy(_readings, some => some.SelectMany(
             json => (string[])[Canonical(json), Canonical(AsStored(schema, json) ?? json)]));
         var similar = _readings.SelectMany(static some => some).Select(json => Canonical(json, schema.HasField))

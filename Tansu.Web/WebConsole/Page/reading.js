@@ -18,6 +18,7 @@ export const isSearch = query => Boolean(query.search || query.where);
 
 export class Reading {
     skipped = 0;
+    uncompared = 0;
     #ranges;
     #total;
 
@@ -82,7 +83,7 @@ export class Reading {
     // Partitions can only be read forwards, so a backward range gathers a window before its end, piece by piece.
     #gathering(range) {
         const start = Math.max(range.from, range.to - range.window);
-        return range.gathering ??= { start, next: start, records: [], skipped: 0 };
+        return range.gathering ??= { start, next: start, records: [], skipped: 0, uncompared: 0 };
     }
 
     async #read(ranges, signal) {
@@ -103,6 +104,7 @@ export class Reading {
         const { gathering } = range;
         gathering.records.push(...piece.records);
         gathering.skipped += piece.skipped;
+        gathering.uncompared += piece.uncompared ?? 0;
         gathering.next = next;
         if (next >= range.to) {
             gathering.records.reverse();
@@ -113,11 +115,12 @@ export class Reading {
     }
 
     // The window grows while it finds little. A search keeps it short, so that matches show soon.
-    #take(range, { records, skipped }, rest) {
+    #take(range, { records, skipped, uncompared = 0 }, rest) {
         const widest = isSearch(this.query) ? MAX_WINDOW : range.to;
         if (records.length < PAGE_RECORDS / 2) range.window = Math.min(widest, range.window * 4);
         range.found.push(...records);
         this.skipped += skipped;
+        this.uncompared += uncompared;
         Object.assign(range, rest);
     }
 }

@@ -189,6 +189,7 @@ class RecordList {
             counted(this.lines.childElementCount, 'record'),
             reading && isSearch(reading.query) && `${Math.floor(100 * reading.progress)} % searched`,
             reading?.skipped && `${counted(reading.skipped, 'record')} skipped, in batches too large for the console`,
+            reading?.uncompared && `${counted(reading.uncompared, 'record')} could not be compared`,
         ].filter(Boolean).join(' · ');
     }
 

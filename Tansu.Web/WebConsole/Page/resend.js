@@ -95,16 +95,19 @@ async function preview(query, ranges, line) {
     const counts = new Map();
     const empty = [];
     const notes = new Set();
+    let doubtful = 0;
     await walk(copyOf(ranges), line, async range => {
-        const { next, targets, rejected } = await get('resend', { ...query, ...range }).catch(error => {
+        const { next, targets, rejected, uncompared = 0 } = await get('resend', { ...query, ...range }).catch(error => {
             if (!error.answer?.rejected) throw new Error(withoutFlags(error.message));
             return error.answer;
         });
         for (const { topic, records } of targets) counts.set(topic, (counts.get(topic) ?? 0) + records);
         for (const text of targets.flatMap(target => target.notes)) notes.add(text);
         empty.push(...rejected);
+        doubtful += uncompared;
         return { next, text: 'Counting…' };
     });
+    if (doubtful > 0) notes.add(`${counted(doubtful, 'record')} could not be compared with Where`);
     return { counts, empty, notes };
 }
 

@@ -89,8 +89,18 @@ function askForPrices(items, onDone) {
 
 export function cost({ live }) {
     let items = [];
+    let force;
+    const insist = () => {
+        force = true;
+        return bill.refresh();
+    };
     const bill = live(async () => {
-        const answer = await get('cost', { prices: place().parameters.prices });
+        const answer = await get('cost', { prices: place().parameters.prices, force });
+        if (answer.tooEarly) {
+            return card('Too early for an estimate',
+                note('A broker has just started, and its startup would count as load. Wait up to 7 minutes.'),
+                element('p', button('Estimate anyway', insist)));
+        }
         const { saving, savedDollars } = answer;
         items = answer.items;
         return [

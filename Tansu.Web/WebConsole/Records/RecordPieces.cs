@@ -109,6 +109,7 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
         using var reply = await FetchAsync(client, [range], PieceBytes, PieceBytes, cancellationToken);
         var data = PartitionsOf(reply.Message)[0];
         var (next, skipped) = await scan.ScanAsync(range, data, MaxCopies, cancellationToken);
+        FieldQuery.WriteUncompared(answer.Json, scan.Fields.Query.Uncompared);
         return skipped > 0 ? throw ConsoleException.TooLarge() : next >= data.LastStableOffset ? range.To : next;
     }
 
@@ -121,17 +122,18 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
         using var reply = await FetchAsync(client, [range], PieceBytes, PieceBytes, cancellationToken);
         var data = PartitionsOf(reply.Message)[0];
         var (next, skipped) = await scan.ScanAsync(range, data, 1, cancellationToken);
-        if (range.From >= data.LastStableOffset && range.From < Math.Min(range.To, data.HighWatermark))
+        if (range.From >= data.LastStableOffset
+            && KeyLookup.HiddenRecords(range.Partition, range.From, Math.Min(range.To, data.HighWatermark)) is { } why)
         {
-            throw new ConsoleException(ConsoleException.Refused,
-                $"an open transaction hides records of partition {range.Partition}: try again when it has ended");
+            throw new ConsoleException(ConsoleException.Refused, $"{why}: try again when it has ended");
         }
 
+        var matches = lookup.Matches();
         answer.Json.WriteNumber("next",
             skipped > 0 ? throw ConsoleException.TooLarge() : next >= data.HighWatermark ? range.To : next);
         answer.Json.WriteBoolean("undecoded", scan.HasUndecodedKeys);
-        answer.Json.WriteStrings("similar", lookup.SimilarKeys);
-        answer.Json.WriteObjects("found", lookup.Found, found =>
+        answer.Json.WriteStrings("similar", matches.Similar);
+        answer.Json.WriteObjects("found", matches.Found, found =>
         {
             answer.Json.WriteNumber("offset", found.Offset);
             answer.Json.WriteBoolean("hasValue", found.HasValue);
@@ -208,7 +210,7 @@ internal sealed class RecordPieces(HttpRequest request, JsonAnswer answer, Conso
         }
 
         var text = shown.DecodedBy is null ? key.Span : JsonTokens.TextOf(shown.Bytes.GetValueOrDefault().Span);
-        return new(key.ToArray(), text.ToArray());
+        return new(key.ToArray(), text.ToArray(), shown.DecodedBy);
 
         bool TryDecode()
         {

@@ -83,12 +83,14 @@ internal sealed class RecordScan(
     public async Task WriteAsync(
         RecordRange range, FetchResponse.PartitionData data, CancellationToken cancellationToken)
     {
+        var uncompared = Fields.Query.Uncompared;
         json.WriteStartArray("records");
         var (next, skipped) = await ScanAsync(range, data, _limit, cancellationToken);
         json.WriteEndArray();
         json.WriteNumber("next", next);
         json.WriteNumber("end", data.LastStableOffset);
         json.WriteNumber("skipped", skipped);
+        FieldQuery.WriteUncompared(json, Fields.Query.Uncompared - uncompared);
     }
 
     /// <summary>Scans a piece. Returns the offset at which to continue, and the number of unreadable offsets.</summary>
@@ -208,9 +210,8 @@ internal sealed class RecordScan(
         return true;
     }
 
-    // Small binary numbers look like the id 0, which no registry gives.
     private bool HasKeySchema(in Record record) => schemas.UnframedSubjectOf(_source.Topic, isKey: true) is not null
-        || (Framing.TryRead(record, isKey: true, out var framing) && framing is not { Id: <= 0, SchemaGuid: null });
+        || (Framing.TryRead(record, isKey: true, out var framing) && framing.IsPlausible);
 
     /// <summary>Puts a key or value into its format; false if the scan has to wait for a schema first.</summary>
     private bool TryShow(in Record record, bool isKey, out ShownField shown)
@@ -218,12 +219,13 @@ internal sealed class RecordScan(
         var format = isKey ? _keyFormat : _valueFormat;
         shown = new ShownField(isKey ? record.Key : record.Value);
         if (format is FieldFormat.Auto or FieldFormat.Schema && _decoder is not null
-            && !_decoder.TryDecode(record, isKey, out shown))
+            && !_decoder.TryDecode(record, isKey, out shown, trustsIds: format == FieldFormat.Schema))
         {
             return false;
         }
 
         shown = FieldFormats.Apply(format, shown, limits.BatchBytes);
+        Fields.Query.Schemas.Set(isKey, shown.DecodedBy);
         return true;
     }
 

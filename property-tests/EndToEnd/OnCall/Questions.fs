@@ -197,11 +197,11 @@ let private lag (brokers: FlaggedBroker list) =
 
 let private cost (linked: LinkedBrokers) (brokers: FlaggedBroker list) =
     during (load brokers) (fun () ->
-        askFor brokers[0] "cost put=1" (fun bill -> string(at "saving" bill).Contains "--commit-interval 250")
+        askFor brokers[0] "cost put=1 --force" (fun bill -> string(at "saving" bill).Contains "--commit-interval 250")
         |> ignore)
 
     // Each broker has measured at least as long as the youngest, and the mock has seen their starts too.
-    let bill = ask brokers[1] "cost put=2 zone=0"
+    let bill = ask brokers[1] "cost put=2 zone=0 --force"
     let puts = rowOf "items" "priceName" "put" bill
 
     let billed =

@@ -112,7 +112,7 @@ let private incident () =
     Expect.stringContains letters "original-offset: 2\n" "a number"
     Expect.stringContains letters "ParseException\n    \tat Billing.read\n" "the lines of a stack trace"
     let resend = "tansu cat resend orders-dlt --search ParseException"
-    Expect.stringContains (must resend) "1 record for topic orders" "the preview"
+    Expect.stringContains (must $"{resend} --dry-run") "1 record for topic orders" "the preview"
     Expect.stringContains (must $"{resend} --execute") "1 of 1 record resent" "the result"
     let again = stuck.Consume patience
     Expect.equal (again.Message.Value, again.Partition.Value, again.Offset.Value) ("bad", 1, 4L) "consumed again"

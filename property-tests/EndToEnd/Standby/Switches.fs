@@ -217,7 +217,8 @@ let private billed (scene: Scene) =
 
     send broker [ String('x', 500_000) ]
     awaitStandby broker
-    let bill = ask broker "cost standby-upload=0.02 standby-storage=100000"
+    Expect.stringStarts (ask broker "cost") "It is too early" "a start is no month"
+    let bill = ask broker "cost --force standby-upload=0.02 standby-storage=100000"
     Expect.isMatch bill @"PUT and LIST requests, standby +[1-9].* standby-put=0.005" "the requests"
     Expect.isMatch bill @"bytes written, standby +[1-9].* standby-upload=0.02" "the traffic"
     Expect.isMatch bill @"stored in the standby .* GB +[1-9].* standby-storage=100000" "the stored bytes"

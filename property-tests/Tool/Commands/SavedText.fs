@@ -194,8 +194,8 @@ let tests =
         <| fun () ->
             for bytes in
                 [
-                    Encoding.Unicode.GetBytes "# a\nSAVED_A=b"
-                    utf8 "\uFEFFSAVED_A=a\n\uFEFFSAVED_B=b"
+                    Encoding.Unicode.GetBytes "# a\nSHARDS=2"
+                    utf8 "\uFEFFSAVED_A=a\n\uFEFFSHARDS=2"
                 ] do
                 Expect.isMatch (withDotEnv bytes) "line 2.*byte-order mark" "the cause"
     ]

@@ -65,8 +65,8 @@ let private ownMeanings () =
     | ProduceRecords asked -> Expect.equal (asked.Topic, asked.Key, asked.NullValue) ("topic", "-Z", "--brokers") ""
     | other -> failtest $"{other}"
 
-    match snd (meaning "topic consume seek --search -C -o end --format %d") with
-    | ConsumeRecords asked -> Expect.equal (asked.Search, asked.Format, asked.Follows) ("-C", "%d", false) ""
+    match snd (meaning "topic consume seek --search -C -o end --format %d%v") with
+    | ConsumeRecords asked -> Expect.equal (asked.Search, asked.Format, asked.Follows) ("-C", "%d%v", false) ""
     | other -> failtest $"{other}"
 
     match snd (meaning "cat consume t --search=--csv --key=--where") with

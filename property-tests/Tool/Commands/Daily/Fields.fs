@@ -197,6 +197,8 @@ let private wrongUsage () =
             [ "--fields"; "a=1" ], "expected fields"
             [ "--fields"; String.Join(',', Seq.replicate 33 "a") ], "more than 32"
             [ "--fields"; "a"; "--json" ], "cannot be combined with --json"
+            [ "--format"; "csv" ], "use --csv"
+            [ "--format"; @"{key} %%v %x\n" ], "has no placeholder"
         ] do
         match parse ([ "cat"; "consume"; "t" ] @ flags) with
         | Refuse(text, 2) -> Expect.stringContains text reason $"{flags}"
@@ -222,6 +224,30 @@ let private notes () =
         query.Accepts(source, &record) |> ignore
         Expect.hasLength (query.Notes()) expected.Length where
         Seq.iter2 (fun (note: FieldNote) text -> Expect.stringContains note.Text text where) (query.Notes()) expected
+
+let private uncompared () =
+    for value, where, expected in
+        [
+            order, "item=10", 1L
+            order, "status>5", 1L
+            order, "status.code=5", 1L
+            order, "day=20484", 1L
+            order, "item.count=2026-01-31", 1L
+            order, "item!=10", 1L
+            "no JSON", "status=OK", 1L
+            "\000\000\007", "value=7", 1L
+            order, "item=10 and status=OK", 0L
+            order, "status=5", 0L
+            order, "item=null", 0L
+            order, "none>1", 0L
+            order, "none.a=1", 0L
+            order, "missing=1", 0L
+            order, "tags=z", 0L
+            "no JSON", "offset=5", 0L
+        ] do
+        let query, record = queryOf where, recordOf value
+        query.Accepts(source, &record) |> ignore
+        Expect.equal query.Uncompared expected where
 
 let private formulas () =
     for cell, expected in
@@ -300,12 +326,11 @@ let private printing (user: User, _: RealBroker, _: Scratch) =
 
     Expect.isMatch (user.Read "t -k b --csv") "^topic,partition,offset,timestamp,key,value\nt,0,1,.*Z,b,no JSON\n$" ""
     Expect.equal (user.Read "t --fields key --format csv -k none") "key\n" "an empty result has its heading"
-    Expect.equal (user.Read "t --format csv") "csvcsvcsv" "a template stays one"
 
 let private warnings (user: User, _: RealBroker, _: Scratch) =
-    Expect.stringContains (user.Cat "consume t --format csv").Error "for CSV, use --csv" "the warning"
     Expect.stringContains (user.Cat "consume t --fields Status").Error "Did you mean status?" "a column"
-    Expect.equal (user.Cat "consume t --where status=FAILED").Error "" "a match"
+    Expect.equal (user.Cat "consume t --where status=FAILED --where key!=b").Error "" "a match"
+    Expect.stringContains (user.Cat "consume t --where status=FAILED").Error "1 record could not" "text has no fields"
     Expect.stringContains (user.Cat "consume t --where status=none").Error "such as \"FAILED\"" "no match"
     Expect.stringContains (user.Resend "t --to t --where status!=FAIL*").Error "wildcards" "a pattern"
     let stopped = user.Resend("t --to t --where timestamp>-1h --execute", _.Cancel())
@@ -460,6 +485,7 @@ let tests =
         Tier.ci (testCase "random conditions select the records that Python selects" judged)
         testCase "a wrong condition is rejected with its reason" wrongUsage
         testCase "a path or a condition that fits no record gets a note" notes
+        testCase "records whose values cannot be compared are counted" uncompared
         testCase "a formula stays text in CSV" formulas
         testCase "the scanner finds what a parser finds" (fun () -> List.iter scanning [ 0..499 ])
 

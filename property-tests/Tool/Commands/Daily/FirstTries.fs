@@ -157,7 +157,7 @@ let private topics: (string * (Shell -> unit)) list = [
         for partition in 0..1 do
             shell.Ok($"cat produce wide -p {partition}", "a\nb\n") |> ignore
 
-        for consent, left in [ "", "ab"; " --no-confirm", "b" ] do
+        for consent, left in [ " --dry", "ab"; " --no-confirm", "b" ] do
             shell.Ok $"topic trim-prefix wide -o 1 -p 1{consent}" |> ignore
             shell.Prints("cat consume wide -p 1 --format %v", left)
 
@@ -192,7 +192,7 @@ let private groups: (string * (Shell -> unit)) list = [
         shell.Ok("cat produce timed --json", String.concat "\n" lines) |> ignore
         shell.Commits("shop", "timed", 2)
 
-        for consent, offset in [ "", 2; " --execute", 1 ] do
+        for consent, offset in [ " --dry-run", 2; " --execute", 1 ] do
             shell.Ok $"group seek shop --to -15m{consent}" |> ignore
             shell.Shows("group describe shop", $"timed +0 +{offset} ")
     "drop one topic from a group",

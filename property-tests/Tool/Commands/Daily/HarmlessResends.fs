@@ -208,7 +208,7 @@ let private onlyHeaders (user: User, _) =
     expectFailure "has only headers" (resend user "dead --to other")
     let failed = resend user "dead"
     expectFailure "offset 2 of partition 0 cannot be resent" failed
-    Expect.equal (values user "orders other --format x\\n").Length 3 "nothing is sent"
+    Expect.equal (values user "orders other --format %o\\n").Length 3 "nothing is sent"
 
     let originals = Regex.Match(failed.Error, "tansu cat resend (.*)").Groups[1].Value
 

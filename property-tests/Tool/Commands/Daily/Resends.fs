@@ -91,7 +91,7 @@ let private origins (user: User) =
         Expect.equal ran.ExitCode 1 flags
         Expect.stringContains ran.Error reason flags
 
-    Expect.equal (user.Read "orders --format x") "x" "no record is sent unless all have a target"
+    Expect.equal (user.Read "orders --format %o") "0" "no record is sent unless all have a target"
 
 let private resuming (user: User) =
     user.Run "topic create source -p 2"
