@@ -24,7 +24,7 @@ let private alike = [
     "backup a b --as-of -1h --yes", "backup a b --at -1h --execute"
     "erase -y", "erase --execute"
     "topic undelete a --yes", "topic undelete a --execute"
-    "topic undelete a --dry-run", "topic undelete a"
+    "topic undelete a --dry", "topic undelete a --dry-run"
     "topic create a --execute", "topic create a"
     "group reset-offsets g -t t --as-of=-1h --yes", "group reset-offsets g -t t --at -1h --execute"
     "check /a --data-store /b --repair --yes",
