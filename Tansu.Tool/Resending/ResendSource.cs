@@ -20,6 +20,9 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
     public IEnumerable<string> FixedTimes =>
         _times.FixedFlags.Concat(_filter.Fields.FixedTimes.Select(static condition => $"--where '{condition}'"));
 
+    /// <inheritdoc cref="FieldQuery.Uncompared"/>
+    public long Uncompared => _filter.Fields.Uncompared;
+
     /// <inheritdoc cref="RecordFilter.ReportFields"/>
     public void ReportFields() => _filter.ReportFields(output.Notice);
 

@@ -14,6 +14,7 @@ let tests =
         ClientText.tests
         RecordText.tests
         Fields.tests
+        Readings.tests
         SavedText.tests
         FileForms.tests
         Properties.tests
@@ -61,6 +62,7 @@ let tests =
             Undoing.tests
             Tier.all ReturningTables.tests
             Tier.all Asking.tests
+            Scripts.tests
             Copying.tests
             Tier.all CopyStatus.tests
             ClusterFiles.tests

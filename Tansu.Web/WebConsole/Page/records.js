@@ -218,6 +218,7 @@ class RecordList {
             reading && (isSearch(reading.query) || (reading.isSearch && !reading.isDone))
                 && `${Math.floor(100 * reading.progress)} % searched`,
             reading?.skipped && `${counted(reading.skipped, 'record')} skipped, in batches too large for the console`,
+            reading?.uncompared && `${counted(reading.uncompared, 'record')} could not be compared`,
         ].filter(Boolean).join(' · ');
     }
 
