@@ -16,7 +16,7 @@ internal static class LargeInputs
         "megabyte" => new byte[1_000_000],
         "many-records" => Bytes($"{{'records':[{Repeat("{'value':0}", 10_000)}]}}"),
         "empty-objects" => Bytes($"{{'value':'[{Repeat("{}", 20_000)}]'}}"),
-        "long-key" => Bytes($"{{'key':'[{Repeat("{}", 20_000)}]'}}"),
+        "long-key" => Bytes($"{{'key':'[{Repeat("{}", 20_000)}]','value':null}}"),
         "metadata-zeros" => Contract($"[{Repeat("0", 1_000_000)}]"),
         "metadata-objects" => Contract($"[{Repeat("{}", 40_000)}]"),
         "avro" => Schema("AVRO", AvroRecord(24_000, static at => $"{{'name':'field_{at}','type':'string'}}")),

@@ -24,7 +24,13 @@ internal sealed class RecordWriting(
     {
         var topic = request.Required("topic");
         var record = new ParsedRecord();
-        new RecordJsonReader(new RecordTimes(isRaw: true, static _ => { })).Read(request.Body, record);
+        var reader = new RecordJsonReader(new RecordTimes(isRaw: true, static _ => { }));
+        reader.Read(request.Body, record);
+        if (record.Key is not null && !reader.HasValue)
+        {
+            throw new FormatException("the record has a key but no value: write \"value\":null for a tombstone");
+        }
+
         async Task<ReadOnlyMemory<byte>?> EncodeAsync(string part, ReadOnlyMemory<byte>? field)
         {
             var subject = request.Parameter(part + "Subject");

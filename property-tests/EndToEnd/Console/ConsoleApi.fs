@@ -302,6 +302,7 @@ let private limits = [
                 "POST", "login", "", 403
                 "PATCH", "topics?topic=t", "[1]", 400
                 "POST", "records?topic=t", "{", 400
+                "POST", "records?topic=t", """{"key":"k"}""", 400
                 "PATCH", "topics?topic=t", String(' ', 66_000), 413
             ] do
             let status, json = api.Send(method, path, body)

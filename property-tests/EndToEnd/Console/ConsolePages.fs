@@ -183,7 +183,7 @@ let tests =
                 "keeps an administrator, follows other tabs, and ends a login"
                 (onTwoBrokers "sessions" (fun cluster _ -> cluster.RejectWrites()))
 
-            for scene in [ "tour"; "selection"; "remedies"; "subjects" ] do
+            for scene in [ "tour"; "selection"; "remedies"; "subjects"; "plans" ] do
                 testCase $"plays the scene {scene}" (onTwoBrokers scene (fun _ -> ignore))
         ]
 

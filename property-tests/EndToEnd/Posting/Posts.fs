@@ -265,6 +265,38 @@ let private realClient =
             [ None, Some "a"; None, Some "b"; Some "k", Some "c" ]
             "the records"
 
+let private guide =
+    testCase "the guide's commands store its records"
+    <| fun () ->
+        Machine.need "curl"
+        use scratch = new Scratch()
+        let page = $"{Machine.repository}/docs/guides/webhooks-and-files.md"
+
+        let lines = [
+            for recipe in RecipeRig.recipesIn [ page ] do
+                if recipe.heading <> "Files" then
+                    yield! recipe.lines
+        ]
+
+        let flags = lines.Head.Replace("8082", "0").Split(' ')[1..2]
+        use flagged = new FlaggedBroker(List.ofArray flags)
+        let broker = flagged.Process
+
+        let script =
+            (String.concat "\n" lines.Tail).Replace("http://localhost:8082", listenerOf broker)
+
+        let command = [ "bash"; "-ec"; script.Replace("./tansu", "\"$@\""); "bash" ]
+        let variables = [ "BOOTSTRAP_SERVER", broker.Bootstrap; "no_proxy", "127.0.0.1" ]
+        let ended = (runBy command scratch.Path variables tansu).Result
+        Expect.equal ended.exitCode 0 ended.error
+        Expect.stringContains ended.output "sha256=5d41" "the webhook's signature"
+        Expect.equal (keysAndValues broker "hooks" [ 0, 0L ]) [ Some "17", Some """{"action":"opened"}""" ] "the webhook"
+
+        Expect.equal
+            (keysAndValues broker "orders" [ 0, 0L; 0, 1L ])
+            [ Some "\"anna\"", Some """{"cents":250}"""; None, Some """{"cents":90}""" ]
+            "the batch"
+
 let tests =
     testList "posts" [
         webhooks
@@ -276,4 +308,5 @@ let tests =
         logins
         validation
         realClient
+        guide
     ]
