@@ -16,7 +16,7 @@ public readonly record struct SchemaVersion(int Number, int Id, Guid? SchemaGuid
 /// fits is chosen, unless the bytes also have a different reading.
 /// </summary>
 /// <param name="payload">The key or value.</param>
-/// <param name="named">Its framing, if it appears to have one. Records from before the topic's setting do.</param>
+/// <param name="named">The framing that it appears to have, as records from before the topic's setting do.</param>
 /// <param name="isKey">Whether it is a key.</param>
 public struct SchemaChoice(ReadOnlyMemory<byte> payload, Framing? named, bool isKey)
 {

@@ -101,7 +101,7 @@ type private Site() =
         let withoutInput = [ "sh"; "-c"; "exec \"$@\" < /dev/null"; "sh" ]
         (runBy (withoutInput @ tansu) scratch.Path (variables ()) (words line)).Result
 
-    /// Everything that a command can change.
+    /// The state that a command can change.
     member _.State = [
         for line in [ "audit"; "topic describe orders customers"; "profile list" ] -> (ask line).Output
         yield Regex.Replace((ask "transaction list --state Ongoing --json").Output, "\"openMs\".*", "")
