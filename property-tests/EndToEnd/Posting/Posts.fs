@@ -290,7 +290,11 @@ let private guide =
         let ended = (runBy command scratch.Path variables tansu).Result
         Expect.equal ended.exitCode 0 ended.error
         Expect.stringContains ended.output "sha256=5d41" "the webhook's signature"
-        Expect.equal (keysAndValues broker "hooks" [ 0, 0L ]) [ Some "17", Some """{"action":"opened"}""" ] "the webhook"
+
+        Expect.equal
+            (keysAndValues broker "hooks" [ 0, 0L ])
+            [ Some "17", Some """{"action":"opened"}""" ]
+            "the webhook"
 
         Expect.equal
             (keysAndValues broker "orders" [ 0, 0L; 0, 1L ])

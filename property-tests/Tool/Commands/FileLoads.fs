@@ -26,7 +26,10 @@ let private guide () =
 
     use broker = RealBroker.Start(scratch.Path, words flags)
     let variables = [ "BOOTSTRAP_SERVER", broker.Bootstrap; "SCHEMA_REGISTRY_URL", broker.Registry ]
-    let page = File.ReadAllText $"{Machine.repository}/docs/guides/webhooks-and-files.md"
+
+    let page =
+        File.ReadAllText $"{Machine.repository}/docs/guides/webhooks-and-files.md"
+
     let section = Regex.Match(page, @"(?s)\n## Files\n.*?(\n## |\z)").Value
     let blocks = Regex.Matches(section, "(?s)```sh\n(.*?)```\n\n```json\n(.*?)```")
     Expect.equal blocks.Count (max 1 (Regex.Count(section, "```sh"))) "blocks with their output"

@@ -149,7 +149,9 @@ let private withoutMembers (broker: RealBroker) =
         Expect.equal before [ 0L, 1L; 1L, 0L ] "partition 1 alone"
 
         for duration, effects in [ "0s", "skip 4 and repeat 0"; "1d", "skip 0 and repeat 1" ] do
-            let! ran = run broker.Bootstrap (reset @ [ "--topic"; "t"; "--by-duration"; duration ])
+            let! ran =
+                run broker.Bootstrap (reset @ [ "--topic"; "t"; "--by-duration"; duration ])
+
             Expect.stringContains ran.Output $"would {effects} records, as with --to-datetime 20" "the preview's counts"
 
         for target, expected in resets do
