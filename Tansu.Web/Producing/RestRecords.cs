@@ -132,7 +132,7 @@ internal readonly struct RestRecords(Memory<byte> body, bool isBinary, PostedRec
             }
         }
 
-        // This read throws for any text after the object.
+        // Reading on throws for any text after the object.
         reader.Read();
         return records.Count == 0 ? PostError.Invalid($"The body has no records. Send {Form}.") : null;
     }
