@@ -54,9 +54,11 @@ internal sealed class JoinedColumns
 
     private static bool HasReals(Column column) => InnermostOf(column).Kind is DataKind.Float or DataKind.Double;
 
+    private static bool IsNumber(DataKind kind) => kind is >= DataKind.Int and <= DataKind.Double;
+
     private static bool Match(Column one, Column other) => !one.IsRequired && (one.Kind, other.Kind) switch
     {
-        (>= DataKind.Int and <= DataKind.Double, >= DataKind.Int and <= DataKind.Double) => true,
+        var (left, right) when IsNumber(left) && IsNumber(right) => true,
         (DataKind.List, DataKind.List) => Match(one.Parts[0], other.Parts[0]),
         (DataKind.Map, DataKind.Map) => one.Parts[0] is { Parts: [] } key
             && key == other.Parts[0] with { Id = key.Id, Parts = key.Parts } && Match(one.Parts[1], other.Parts[1]),
