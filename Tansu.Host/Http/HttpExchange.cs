@@ -10,16 +10,15 @@ namespace Tansu.Host.Http;
 /// <summary>Keeps the body, the work and the answer of one request within the <see cref="HttpMemory"/>.</summary>
 /// <param name="memory">The budgets; null while the broker starts, when sites read and answer little.</param>
 /// <param name="connection">The request's connection.</param>
-/// <param name="freeBodyBytes">The largest body that needs no budget.</param>
-internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection, int freeBodyBytes) : IDisposable
+/// <param name="limits">The port's limits.</param>
+internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection, HttpLimits limits) : IDisposable
 {
     /// <summary>The largest body or answer that needs no budget. The number of requests bounds these.</summary>
     public const int FreeBytes = 64 * 1024;
 
-    /// <summary>The least speed of a client whose memory others wait for, after <see cref="Grace"/>.</summary>
+    /// <summary>The least speed of a client whose memory others wait for, after the port's grace period.</summary>
     private const double LeastBytesPerSecond = 4 * 1024 * 1024;
 
-    private static readonly TimeSpan Grace = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan BodyPatience = TimeSpan.FromSeconds(10);
 
@@ -40,7 +39,7 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
 
         // A further byte shows that a body in chunks is too long. A client gets no budget before it has sent a part.
         var mostBytes = (int)(length ?? (maxBytes + 1));
-        var bytes = new byte[Math.Min(mostBytes, freeBodyBytes + 1)];
+        var bytes = new byte[Math.Min(mostBytes, limits.FreeBodyBytes + 1)];
         connection.Slot.Begin(HttpWait.Client);
         var count = await body.ReadAtLeastAsync(bytes, bytes.Length, false, connection.ConnectionClosed);
         if (count == bytes.Length && count < mostBytes)
@@ -52,8 +51,11 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
             count += await body.ReadAtLeastAsync(rest, rest.Length, false, connection.ConnectionClosed);
         }
 
+        // A body in chunks has reserved the limit, which it must not hold while it waits for its commit.
+        var whole = count > maxBytes ? null : count == bytes.Length ? bytes : bytes[..count];
+        _bodyMemory?.ShrinkTo(count);
         connection.Slot.Begin(HttpWait.None);
-        return count > maxBytes ? null : count == bytes.Length ? bytes : bytes[..count];
+        return whole;
     }
 
     /// <summary>Lets a site answer, and holds the answer's memory until this object is disposed.</summary>
@@ -126,6 +128,6 @@ internal sealed class HttpExchange(HttpMemory? memory, HttpConnection connection
             }
         },
         null,
-        Grace + TimeSpan.FromSeconds(bytes / LeastBytesPerSecond),
+        limits.Grace + TimeSpan.FromSeconds(bytes / LeastBytesPerSecond),
         LookInterval);
 }

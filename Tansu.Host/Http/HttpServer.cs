@@ -108,7 +108,7 @@ internal sealed class HttpServer : IHttpApplication<IFeatureCollection>, IAsyncD
         try
         {
             var site = _siteOf(sent.RawTarget.Split('?', 2)[0]);
-            using var exchange = new HttpExchange(site.Memory, connection, _limits.FreeBodyBytes);
+            using var exchange = new HttpExchange(site.Memory, connection, _limits);
             var headers = LinesOf(sent.Headers);
             var length = sent.Headers.ContentLength ?? (sent.Headers.TransferEncoding.Count > 0 ? null : 0);
             request = new HttpRequest(sent.Method, sent.RawTarget, sent.Protocol, headers, connection.Client)

@@ -105,7 +105,8 @@ internal sealed class AvroWalker : DatumWalker
             (AvroKind.Float, _) => new(name, DataKind.Float, type),
             (AvroKind.Double, _) => new(name, DataKind.Double, type),
             (AvroKind.Bytes or AvroKind.Fixed, _) => new(name, DataKind.Bytes, type),
-            (AvroKind.Null or AvroKind.String or AvroKind.Enum, _) => new(name, DataKind.Text, type),
+            (AvroKind.Null or AvroKind.String, _) => new(name, DataKind.Text, type),
+            (AvroKind.Enum, _) => new(name, DataKind.Text, type) { IsEnum = true },
             _ => new(name, DataKind.Text, type) { IsJson = true },
         };
     }

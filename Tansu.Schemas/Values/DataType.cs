@@ -24,6 +24,9 @@ public class DataType(string name, DataKind kind, params DataType[] parts)
     /// <summary>Whether the text is JSON, which stands for a value that no other kind can hold.</summary>
     public bool IsJson { get; init; }
 
+    /// <summary>Whether the text is one of a list of symbols.</summary>
+    public bool IsEnum { get; init; }
+
     /// <summary>Whether values may exceed a long, and so come by <see cref="ValueSink.TryInteger"/>.</summary>
     public bool MayOverflow { get; init; }
 

@@ -128,7 +128,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
         if (!isWritten && !isUnreadable)
         {
             _open.Values.ToList().ForEach(_report.GiveUp);
-            _report.Summarize(isWhole);
+            _report.Summarize(isWhole, IsKafkaTool);
         }
 
         return isWritten;

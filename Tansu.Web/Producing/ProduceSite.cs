@@ -6,6 +6,7 @@ using Tansu.Broker.Requests;
 using Tansu.Codec;
 using Tansu.CommandLine;
 using Tansu.Domain;
+using Tansu.Engine.Work;
 using Tansu.Web.Http;
 
 namespace Tansu.Web.Producing;
@@ -96,7 +97,7 @@ internal sealed class ProduceSite(BrokerOptions options, HttpMemory memory, Time
                 ? await PostAsync(producer, request, path, cancellationToken)
                 : Refuse(isBusy: true, "The broker is shutting down. Try again.");
         }
-        catch (CloseConnectionException busy)
+        catch (Exception busy) when (busy is CloseConnectionException or WorkBusyException)
         {
             return Refuse(isBusy: true, busy.Message);
         }

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Text;
 using System.Text;
 using System.Text.Json;
+using System.Text.RegularExpressions;
 using System.Text.Unicode;
 using Tansu.Codec.Text;
 
@@ -13,7 +14,7 @@ namespace Tansu.Web.Producing;
 /// <param name="body">The request's body.</param>
 /// <param name="isBinary">Whether keys and values are Base64 strings instead of JSON.</param>
 /// <param name="records">Receives the records.</param>
-internal readonly struct RestRecords(Memory<byte> body, bool isBinary, PostedRecords records)
+internal readonly partial struct RestRecords(Memory<byte> body, bool isBinary, PostedRecords records)
 {
     /// <summary>The most records of one request. The limit bounds the response, which lists each of them.</summary>
     public const int MaxRecords = 10_000;
@@ -96,11 +97,17 @@ internal readonly struct RestRecords(Memory<byte> body, bool isBinary, PostedRec
     }
 
     /// <summary>Writes a key's escapes in one way, since Python escapes the letters that JavaScript does not.</summary>
-    private static ReadOnlyMemory<byte> Respell(ReadOnlyMemory<byte> key)
-    {
-        using var parsed = JsonDocument.Parse(key);
-        return JsonOutput.Into(new ArrayBufferWriter<byte>(), parsed.WriteTo, JsonOutput.Relaxed).WrittenMemory;
-    }
+    private static byte[] Respell(ReadOnlyMemory<byte> key) => Encoding.UTF8.GetBytes(Escapes().Replace(
+        Encoding.UTF8.GetString(key.Span),
+        static escape => Regex.Unescape(escape.Value) switch
+        {
+            [< ' ' or '"' or '\\'] special => JsonEncodedText.Encode(special, JsonOutput.Relaxed.Encoder).Value,
+            var plain => plain,
+        }));
+
+    // Half of a surrogate pair has no UTF-8, so it stays escaped.
+    [GeneratedRegex(@"\\u[dD][89abAB]..\\u[dD][c-fC-F]..|\\u(?![dD][89a-fA-F])....|\\[^u]")]
+    private static partial Regex Escapes();
 
     private PostError? ReadRequest(int? partition)
     {

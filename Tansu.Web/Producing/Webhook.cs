@@ -35,7 +35,8 @@ internal static class Webhook
 
         // Senders add parameters of their own, so only those that look like ours are checked.
         var keyParameters = request.Query.Split('&')
-            .Count(static one => one.StartsWith("key", StringComparison.OrdinalIgnoreCase));
+            .Count(static one => string.Concat(one.Split('=')[0].Where(char.IsLetterOrDigit)).ToLowerInvariant()
+                is "key" or "keyheader");
         if (keyParameters > (key is null && keyHeader is null ? 0 : 1))
         {
             return PostError.Invalid("Specify the key once, as ?key=VALUE or ?key-header=NAME.");

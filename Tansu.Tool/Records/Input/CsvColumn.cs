@@ -17,6 +17,9 @@ internal sealed partial class CsvColumn
 
     private const int DateLength = 10;
 
+    /// <summary>Dates without punctuation. As a count, these digits mean the 1970s, or a time after 2500.</summary>
+    private static readonly string[] DigitTimes = ["yyyyMMddHHmm", "yyyyMMddHHmmss", "yyyyMMddHHmmssfff"];
+
     private readonly JsonEncodedText _name;
     private readonly DataType? _type;
     private readonly string? _null;
@@ -59,7 +62,7 @@ internal sealed partial class CsvColumn
     /// <summary>Whether the schema allows only whole numbers.</summary>
     public bool IsInteger => _type is { Kind: DataKind.Int or DataKind.Long } or { Kind: DataKind.Decimal, Scale: 0 };
 
-    private bool IsText => _type is null or { Kind: DataKind.Text, IsJson: false };
+    private bool IsText => _type is null or { Kind: DataKind.Text, IsJson: false, IsEnum: false };
 
     /// <summary>Finds a name, or else the only one that differs just in case and punctuation; -1 for none.</summary>
     public static int Find(string[] names, string wanted)
@@ -119,12 +122,16 @@ internal sealed partial class CsvColumn
         var text = cell.Trim();
         switch (_type?.Kind)
         {
-            case DataKind.Boolean when bool.TryParse(text, out var truth) || text is "0" or "1":
-                json.WriteBooleanValue(truth || text is "1");
+            case DataKind.Boolean when bool.TryParse(text, out var truth) || text is "0" or "1" or "f" or "t":
+                json.WriteBooleanValue(truth || text is "1" or "t");
                 break;
             case DataKind.Float or DataKind.Double when text is "NaN" or "Infinity" or "-Infinity":
                 json.WriteStringValue(text);
                 break;
+            case DataKind.Timestamp or DataKind.LocalTimestamp when DateTime.TryParseExact(
+                text, DigitTimes, CultureInfo.InvariantCulture, DateTimeStyles.None, out var time)
+                && time.Year is >= 1900 and < 2100:
+                throw Reject(text, "can be read in two ways, as a date or a count: write it as 2026-01-31T12:00:00Z");
             case not null when IsNumber(_type):
             case DataKind.Struct when text is not ['{', ..] && Array.TrueForAll(_type.Parts, IsNumber):
             case DataKind.Timestamp or DataKind.LocalTimestamp

@@ -191,7 +191,7 @@ internal sealed class CsvSource : IRecordSource
         {
             throw _isHeadingConfirmed
                 ? new FormatException($"{problem}: give each column one cell, and quote cells that have a separator")
-                : new InvalidDataException($"{problem}: {RemoveTitle}, and name each column");
+                : new InvalidDataException($"{problem}: {RemoveTitle}, and name each column, also an index");
         }
 
         _isHeadingConfirmed = true;

@@ -118,7 +118,8 @@ internal sealed class LineReport
 
     /// <summary>Tells which lines a second run has to write.</summary>
     /// <param name="isWhole">Whether the input was read to its end.</param>
-    public void Summarize(bool isWhole)
+    /// <param name="isKafkaTool">Whether the command has Kafka's flags, which cannot select lines.</param>
+    public void Summarize(bool isWhole, bool isKafkaTool)
     {
         if (FileName is not null)
         {
@@ -141,9 +142,12 @@ internal sealed class LineReport
                 $"tansu: these lines may or may not have been written, so check the topic for them: {inDoubt}");
         }
 
-        _errors.WriteLine(_unwritten.ToString() is { Length: > 0 } unwritten
-            ? "tansu: to write the missing lines without duplicates, rerun with the same input and "
-                + $"--only-lines {unwritten}"
-            : "tansu: all other lines were written");
+        _errors.WriteLine(_unwritten.ToString() switch
+        {
+            "" => "tansu: all other lines were written",
+            var lines when isKafkaTool => $"tansu: these lines were not written: {lines}",
+            var lines => "tansu: to write the missing lines without duplicates, rerun with the same input and "
+                + $"--only-lines {lines}",
+        });
     }
 }

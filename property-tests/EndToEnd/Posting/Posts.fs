@@ -46,7 +46,7 @@ let private webhooks =
 
         let path = "/topics/hooks/webhook"
         let first = stored (postBytes broker $"{path}?key-header=x-DELIVERY" headers body)
-        let second = stored (post broker (path + "?sender=1&key=a%2Fb") [] "")
+        let second = stored (post broker (path + "?keyword=1&key_id=2&key=a%2Fb") [] "")
         let records = recordsOf broker "hooks"
         let record = records[first.Head]
         Expect.isTrue (record.Value = body) "the value"
@@ -69,8 +69,8 @@ let private formats =
         let json =
             """{ "value_schema_id": null, "records": [
                 {"key": {"id": 1}, "value": {"a b": [1.50, 12345678901234567890123], "q": "x \" \\", "z": null}},
-                {"value": "text", "key": "m\u00fcller", "partition": null},
-                {"key": "müller", "value": null},
+                {"value": "text", "key": "m\u00fcller\ud83d\ude00\/\u000a\\u0041", "partition": null},
+                {"key": "müller😀/\n\\u0041", "value": null},
                 {"value": 7, "partition": 3} ] }"""
 
         let places = stored (post broker "/topics/json" [ asJson ] ("\uFEFF" + json))
@@ -80,8 +80,8 @@ let private formats =
             (keysAndValues broker "json" places)
             [
                 Some """{"id":1}""", Some """{"a b":[1.50,12345678901234567890123],"q":"x \" \\","z":null}"""
-                Some "\"müller\"", Some "\"text\""
-                Some "\"müller\"", None
+                Some "\"müller😀/\\n\\\\u0041\"", Some "\"text\""
+                Some "\"müller😀/\\n\\\\u0041\"", None
                 None, Some "7"
             ]
             "JSON"

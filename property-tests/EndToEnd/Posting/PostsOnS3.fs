@@ -60,6 +60,15 @@ let private underLoad (finish: RealBroker -> unit) (allowed: int list) =
         if not (List.contains posted.status allowed) then
             Expect.equal (textOf records[(stored posted).Head].Value) (Some value) "the acknowledged record"
 
+/// Until its end, a body in chunks reserves the topic's limit, and the broker has room for only a few of those.
+let private chunked () =
+    use mock = new S3Mock({ ordinary with delay = TimeSpan.FromMilliseconds 500.0 })
+    use broker = start mock
+    let url = listenerOf broker.Process + path
+    let send _ = sendAsync "POST" url [ "Transfer-Encoding", "chunked" ] (Array.zeroCreate 6000)
+    stored (send 0).Result |> ignore
+    Expect.allEqual [ for posted in Task.WhenAll(Array.init 200 send).Result -> posted.status ] 200 "the statuses"
+
 let private outage () =
     use mock = new S3Mock(ordinary)
     use broker = start mock
@@ -93,6 +102,7 @@ let tests =
         |> Tier.ci
         testCase "a graceful shutdown under 500 senders rejects posts with 503" (fun () ->
             underLoad (fun broker -> Expect.equal (fst (broker.Terminate())) 0 "the exit code") [ 503 ])
+        testCase "chunked posts hold only their own size while they wait for a commit" chunked
         testCase "an outage of the store gives 503" outage
         testCase "the first post after a suspension does not get the frozen time" afterFreeze
     ]
