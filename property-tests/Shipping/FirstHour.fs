@@ -15,8 +15,8 @@ let private sdk (builds: string) =
 build)
     echo build >>'{builds}'
     sleep 1
-    mkdir -p Tansu.Domain/obj Tansu.Host/bin/Release/net10.0
-    touch Tansu.Host/bin/Release/net10.0/tansu.dll
+    mkdir -p Tansu.Domain/obj Tansu.Host/bin/precompiled
+    touch Tansu.Host/bin/precompiled/tansu.dll
     echo '  Tansu.Host -> tansu.dll' ;;
 *) shift; exec '{Native.program.Value}' "$@" ;;
 esac"""
