@@ -661,7 +661,8 @@ let GcGrace =
         (Kind.milliseconds 0 604800000)
         (Default "3600000")
         "How long the broker waits before it deletes objects from the store that merging, compaction or retention \
-         made obsolete. It is also the recovery window, unless `tansu cluster set-history` has set one."
+         made obsolete. It is also the recovery window, unless `tansu cluster set-history` has set one. With \
+         --data-store, that window is five minutes unless you set this flag."
 
 let EraseWithin =
     flag
