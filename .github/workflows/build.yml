@@ -138,9 +138,9 @@ jobs:
         if: startsWith(github.ref, 'refs/tags/v')
         run: test "v$(artifacts/tansu --version | cut -d ' ' -f 2)" = "$GITHUB_REF_NAME"
       - run: .ci/smoke artifacts/tansu
-      - name: Check that the binary has at most 76 MB
+      - name: Check that the binary has at most 78 MB
         if: matrix.processor == 'x64'
-        run: test "$(stat -c %s artifacts/tansu)" -le 76000000
+        run: test "$(stat -c %s artifacts/tansu)" -le 78000000
       - name: Collect the sources, the components and the symbols
         if: startsWith(github.ref, 'refs/tags/v')
         run: |

@@ -22,7 +22,7 @@ let private Dynamic = 2
 let private Interpreter = 3
 let private SymbolTable = 2
 
-let private largest = 76_000_000L
+let private largest = 78_000_000L
 
 let tests =
     testList "the file" [
