@@ -6,19 +6,30 @@ using System.Text;
 namespace Tansu.Lake;
 
 /// <summary>SipHash-2-4 with a result of 128 bits. The key index stores its results, so they never change.</summary>
-internal struct SipHash(ulong key)
+public struct SipHash
 {
-    private ulong _a = 0x736f6d6570736575 ^ key;
-    private ulong _b = 0x646f72616e646f6d ^ 0xee;
-    private ulong _c = 0x6c7967656e657261 ^ key;
-    private ulong _d = 0x7465646279746573;
+    private ulong _a;
+    private ulong _b;
+    private ulong _c;
+    private ulong _d;
 
-    public static UInt128 Of(string text, long key = 0) => Of(Encoding.UTF8.GetBytes(text), key);
+    private SipHash(ulong lowerKey, ulong upperKey)
+    {
+        _a = 0x736f6d6570736575 ^ lowerKey;
+        _b = 0x646f72616e646f6d ^ upperKey ^ 0xee;
+        _c = 0x6c7967656e657261 ^ lowerKey;
+        _d = 0x7465646279746573 ^ upperKey;
+    }
+
+    internal static UInt128 Of(string text, long key = 0) => Of(Encoding.UTF8.GetBytes(text), key);
 
     /// <summary>Hashes bytes. The second half of SipHash's key is zero.</summary>
-    public static UInt128 Of(ReadOnlySpan<byte> bytes, long key)
+    internal static UInt128 Of(ReadOnlySpan<byte> bytes, long key) => WithKey(bytes, (ulong)key);
+
+    /// <summary>Hashes bytes. Only those who know the key can search for collisions.</summary>
+    public static UInt128 WithKey(ReadOnlySpan<byte> bytes, UInt128 key)
     {
-        var (state, last) = (new SipHash((ulong)key), (ulong)bytes.Length << 56);
+        var (state, last) = (new SipHash((ulong)key, (ulong)(key >> 64)), (ulong)bytes.Length << 56);
         for (; bytes.Length >= sizeof(ulong); bytes = bytes[sizeof(ulong)..])
         {
             state.Take(BinaryPrimitives.ReadUInt64LittleEndian(bytes));

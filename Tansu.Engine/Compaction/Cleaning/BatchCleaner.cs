@@ -19,11 +19,15 @@ public sealed class BatchCleaner
     /// <summary>For each record of the current batch, whether it stays.</summary>
     private readonly BitArray _isKept = new(1024);
 
+    /// <summary>The records that wait for the newest offsets of their keys.</summary>
+    private readonly Candidate[] _candidates = new Candidate[KeyOffsets.KeysAtOnce];
+    private readonly KeyHash[] _keys = new KeyHash[KeyOffsets.KeysAtOnce];
+
     private enum Verdict
     {
         Keep,
         Drop,
-        DropTombstone,
+        DependsOnKey,
     }
 
     /// <summary>
@@ -124,35 +128,74 @@ public sealed class BatchCleaner
         using var record = new RecordCursor(batch, rule.MaxDecompressedBytes);
         var header = record.Header;
         var isAborted = IsAborted(header, rule);
+        var isPastHorizon = header.HasDeleteHorizon && rule.NowMs >= header.BaseTimestamp;
         var judged = default(Judgement);
         var lastOffset = header.BaseOffset - 1;
+        var waiting = 0;
         for (var index = 0; record.MoveNext(); index++)
         {
             lastOffset = CheckOffset(header, lastOffset, record.Offset);
-            var verdict = Judge(record, header, isAborted, newestOffsets, rule);
             if (index == _isKept.Length)
             {
                 _isKept.Length *= 2;
             }
 
-            _isKept[index] = verdict == Verdict.Keep;
-            switch (verdict)
+            _isKept[index] = false;
+            var candidate = new Candidate(index, lastOffset, IsTombstone: record.HasKey && !record.HasValue);
+            switch (Judge(record, isAborted, rule))
             {
                 case Verdict.Keep:
-                    judged.Kept++;
-                    judged.KeepsTombstone |= record.HasKey && !record.HasValue;
+                    Keep(candidate, ref judged);
                     break;
-                case Verdict.DropTombstone:
-                    judged.TombstonesDropped++;
+                case Verdict.DependsOnKey:
+                    _keys[waiting] = newestOffsets.HashOf(record.KeyIdentity);
+                    _candidates[waiting++] = candidate;
                     break;
+            }
+
+            if (waiting == _keys.Length)
+            {
+                JudgeByKeys(waiting, newestOffsets, isPastHorizon, ref judged);
+                waiting = 0;
             }
         }
 
+        JudgeByKeys(waiting, newestOffsets, isPastHorizon, ref judged);
         return judged;
     }
 
-    private static Verdict Judge(
-        RecordCursor record, in RecordBatchHeader header, bool isAborted, KeyOffsets newestOffsets, CleaningRule rule)
+    /// <summary>Keeps the candidates that are the newest of their keys, except expired tombstones.</summary>
+    private void JudgeByKeys(int count, KeyOffsets newestOffsets, bool isPastHorizon, ref Judgement judged)
+    {
+        Span<long> newest = stackalloc long[count];
+        newestOffsets.Find(_keys.AsSpan(0, count), newest);
+        for (var index = 0; index < count; index++)
+        {
+            var candidate = _candidates[index];
+            if (candidate.Offset < newest[index])
+            {
+                continue;
+            }
+
+            if (candidate.IsTombstone && isPastHorizon)
+            {
+                judged.TombstonesDropped++;
+            }
+            else
+            {
+                Keep(candidate, ref judged);
+            }
+        }
+    }
+
+    private void Keep(Candidate candidate, ref Judgement judged)
+    {
+        _isKept[candidate.Index] = true;
+        judged.Kept++;
+        judged.KeepsTombstone |= candidate.IsTombstone;
+    }
+
+    private static Verdict Judge(RecordCursor record, bool isAborted, CleaningRule rule)
     {
         if (record.Offset >= rule.EndOffset || record.Offset == rule.AlwaysKeepOffset)
         {
@@ -165,18 +208,7 @@ public sealed class BatchCleaner
             return record.Offset < rule.ActiveOffset ? Verdict.Drop : Verdict.Keep;
         }
 
-        if (isAborted && record.Offset < rule.ActiveOffset)
-        {
-            return Verdict.Drop;
-        }
-
-        if (newestOffsets.TryGet(record.KeyIdentity, out var newestOffset) && record.Offset < newestOffset)
-        {
-            return Verdict.Drop;
-        }
-
-        var isPastHorizon = header.HasDeleteHorizon && rule.NowMs >= header.BaseTimestamp;
-        return !record.HasValue && isPastHorizon ? Verdict.DropTombstone : Verdict.Keep;
+        return isAborted && record.Offset < rule.ActiveOffset ? Verdict.Drop : Verdict.DependsOnKey;
     }
 
     /// <summary>
@@ -241,6 +273,9 @@ public sealed class BatchCleaner
             ? offset
             : throw new RecordFormatException(
                 $"Offset {offset} follows {lastOffset} in a batch of offsets {header.BaseOffset} to {header.LastOffset}.");
+
+    /// <summary>A record with its place in the current batch.</summary>
+    private readonly record struct Candidate(int Index, long Offset, bool IsTombstone);
 
     /// <summary>Totals of the decisions about one batch.</summary>
     private struct Judgement

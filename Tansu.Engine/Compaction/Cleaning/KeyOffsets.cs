@@ -1,6 +1,6 @@
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
+using Tansu.Lake;
 
 namespace Tansu.Engine.Compaction;
 
@@ -9,9 +9,9 @@ namespace Tansu.Engine.Compaction;
 /// If a partition has more keys than fit, compaction takes several passes. Not safe for several threads.
 /// </summary>
 /// <remarks>
-/// A key is stored as the first 16 bytes of its SHA-256. Two keys with the same hash would count as one, and the older
-/// record would be lost. Among 10^9 keys the chance of that is below 10^-20. Nobody can make such a pair on purpose, as
-/// is possible with MD5 and with fast hashes.
+/// A key is stored as its SipHash of 128 bits. Two keys with the same hash would count as one, and the older record
+/// would be lost. Among 10^9 keys the chance of that is below 10^-20. Producers can neither make such a pair on purpose
+/// nor crowd one part of the map, because each map hashes with a random secret that never leaves it.
 /// </remarks>
 public sealed class KeyOffsets
 {
@@ -20,6 +20,12 @@ public sealed class KeyOffsets
 
     /// <summary>The least memory of a map, which then has room for one key.</summary>
     public const int LeastBudgetBytes = 2 * BytesPerSlot;
+
+    /// <summary>The number of keys that are best looked up together, so that their cache misses overlap.</summary>
+    public const int KeysAtOnce = 64;
+
+    /// <summary>The result of a search for a key that the map lacks.</summary>
+    public const long Missing = -1;
 
     /// <summary>
     /// The share of slots that may be filled. At least one slot stays empty, because the search for a missing key ends
@@ -30,12 +36,21 @@ public sealed class KeyOffsets
     /// <summary>The largest map, which is one block of memory.</summary>
     private const int MaxBytes = 2000 * 1024 * 1024;
 
-    private readonly Memory<byte> _memory;
-
     /// <summary>
-    /// A random factor for each map. So clients cannot choose keys that share one place, where searches would be slow.
+    /// A large map uses only this many slots until half of them are filled. Most partitions have far fewer keys than
+    /// records, and their keys then stay in the CPU's cache.
     /// </summary>
-    private readonly ulong _multiplier = (ulong)Random.Shared.NextInt64() | 1;
+    private const int FirstSlots = 64 * 1024;
+
+    private readonly Memory<byte> _memory;
+    private readonly UInt128 _secret = MemoryMarshal.Read<UInt128>(RandomNumberGenerator.GetBytes(128 / 8));
+
+    /// <summary>Additions that certainly fit wait here, until there are enough to look up together.</summary>
+    private readonly KeyHash[] _pendingKeys = new KeyHash[KeysAtOnce];
+    private readonly long[] _pendingOffsets = new long[KeysAtOnce];
+    private int _pendingCount;
+    private int _slotCount;
+    private int _count;
 
     /// <summary>Makes an empty map and allocates all its memory.</summary>
     /// <param name="budgetBytes">The memory that the map may take, in bytes.</param>
@@ -52,7 +67,7 @@ public sealed class KeyOffsets
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(memory.Length, LeastBudgetBytes);
         _memory = memory;
-        Capacity = (int)(Slots.Length * MaxLoad);
+        Capacity = (int)(AllSlotCount * MaxLoad);
         Clear();
     }
 
@@ -60,9 +75,18 @@ public sealed class KeyOffsets
     public int Capacity { get; }
 
     /// <summary>Number of keys in the map.</summary>
-    public int Count { get; private set; }
+    public int Count
+    {
+        get
+        {
+            AddPending();
+            return _count;
+        }
+    }
 
-    private Span<Slot> Slots => MemoryMarshal.Cast<byte, Slot>(_memory.Span);
+    private int AllSlotCount => _memory.Length / BytesPerSlot;
+
+    private Span<Slot> Slots => MemoryMarshal.Cast<byte, Slot>(_memory.Span)[.._slotCount];
 
     /// <summary>Adds a record's offset. The map keeps the largest offset of each key.</summary>
     /// <param name="key">The key, which may be empty.</param>
@@ -72,41 +96,39 @@ public sealed class KeyOffsets
     public bool TryAdd(ReadOnlySpan<byte> key, long offset)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(offset);
-        var hash = KeyHash.Of(key);
-        ref var slot = ref Find(hash);
-        if (!slot.IsEmpty)
-        {
-            slot.Offset = Math.Max(slot.Offset, offset);
-            return true;
-        }
-
-        if (Count == Capacity)
-        {
-            return false;
-        }
-
-        slot.Hash = hash;
-        slot.Offset = offset;
-        Count++;
-        return true;
+        _pendingKeys[_pendingCount] = HashOf(key);
+        _pendingOffsets[_pendingCount++] = offset;
+        return (_pendingCount < KeysAtOnce && _count + _pendingCount <= Capacity) || AddPending();
     }
 
-    /// <summary>Finds the newest offset of a key.</summary>
-    /// <param name="key">The key, which may be empty.</param>
-    /// <param name="offset">The newest offset of the key, if the map has it.</param>
-    /// <returns>False if the key is not in the map.</returns>
-    public bool TryGet(ReadOnlySpan<byte> key, out long offset)
+    /// <summary>Hashes a key, which may be empty. The result is valid only for this map.</summary>
+    public KeyHash HashOf(ReadOnlySpan<byte> key)
     {
-        ref var slot = ref Find(KeyHash.Of(key));
-        offset = slot.IsEmpty ? default : slot.Offset;
-        return !slot.IsEmpty;
+        var hash = SipHash.WithKey(key, _secret);
+        return new KeyHash((ulong)(hash >> 64), (ulong)hash);
+    }
+
+    /// <summary>Finds the newest offsets of keys.</summary>
+    /// <param name="keys">The keys.</param>
+    /// <param name="offsets">Receives the offset of each key, or <see cref="Missing"/>.</param>
+    public void Find(ReadOnlySpan<KeyHash> keys, Span<long> offsets)
+    {
+        AddPending();
+        var slots = Slots;
+        ReadFirstSlots(slots, keys, offsets);
+        for (var index = 0; index < keys.Length; index++)
+        {
+            offsets[index] = SlotOf(slots, keys[index]).Offset;
+        }
     }
 
     /// <summary>Removes all keys, but keeps the memory.</summary>
     public void Clear()
     {
-        _memory.Span.Clear();
-        Count = 0;
+        _slotCount = AllSlotCount > 2 * FirstSlots ? FirstSlots : AllSlotCount;
+        Slots.Clear();
+        _count = 0;
+        _pendingCount = 0;
     }
 
     /// <summary>The memory in which this many keys fill half of the slots, unless the budget is less.</summary>
@@ -115,15 +137,29 @@ public sealed class KeyOffsets
         LeastBudgetBytes,
         Math.Clamp(budgetBytes, LeastBudgetBytes, MaxBytes));
 
-    /// <summary>Finds the slot with this hash, or the empty slot for it.</summary>
-    private ref Slot Find(in KeyHash hash)
+    private static int FirstIndexOf(Span<Slot> slots, KeyHash key) =>
+        (int)Math.BigMul(key.High, (ulong)slots.Length, out _);
+
+    /// <summary>
+    /// Brings the slots at which the keys' searches begin into the CPU's cache. No read here depends on another, so the
+    /// CPU waits for all of them at once.
+    /// </summary>
+    private static void ReadFirstSlots(Span<Slot> slots, ReadOnlySpan<KeyHash> keys, Span<long> offsets)
     {
-        var slots = Slots;
-        var index = (int)Math.BigMul(hash.High * _multiplier, (ulong)slots.Length, out _);
+        for (var index = 0; index < keys.Length; index++)
+        {
+            offsets[index] = slots[FirstIndexOf(slots, keys[index])].Offset;
+        }
+    }
+
+    /// <summary>Finds the slot with this key, or the empty slot for it.</summary>
+    private static ref Slot SlotOf(Span<Slot> slots, KeyHash key)
+    {
+        var index = FirstIndexOf(slots, key);
         while (true)
         {
             ref var slot = ref slots[index];
-            if (slot.IsEmpty || slot.Hash == hash)
+            if (slot.IsEmpty || (slot.Hash.High == key.High && slot.Hash.Low == key.Low))
             {
                 return ref slot;
             }
@@ -132,14 +168,50 @@ public sealed class KeyOffsets
         }
     }
 
-    private readonly record struct KeyHash(ulong High, ulong Low)
+    /// <summary>Adds the pending keys. False if one has no room, which can only be the last.</summary>
+    private bool AddPending()
     {
-        [SkipLocalsInit]
-        public static KeyHash Of(ReadOnlySpan<byte> key)
+        var keys = _pendingKeys.AsSpan(0, _pendingCount);
+        _pendingCount = 0;
+        if (_slotCount < AllSlotCount && _count > FirstSlots / 2)
         {
-            Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
-            SHA256.HashData(key, hash);
-            return MemoryMarshal.Read<KeyHash>(hash);
+            Grow();
+        }
+
+        var slots = Slots;
+        ReadFirstSlots(slots, keys, stackalloc long[keys.Length]);
+        for (var index = 0; index < keys.Length; index++)
+        {
+            ref var slot = ref SlotOf(slots, keys[index]);
+            if (slot.IsEmpty)
+            {
+                if (_count == Capacity)
+                {
+                    return false;
+                }
+
+                slot.Hash = keys[index];
+                _count++;
+            }
+
+            slot.Offset = Math.Max(slot.Offset, _pendingOffsets[index]);
+        }
+
+        return true;
+    }
+
+    private void Grow()
+    {
+        var old = Slots.ToArray();
+        _slotCount = AllSlotCount;
+        var slots = Slots;
+        slots.Clear();
+        foreach (var slot in old)
+        {
+            if (!slot.IsEmpty)
+            {
+                SlotOf(slots, slot.Hash) = slot;
+            }
         }
     }
 
@@ -159,3 +231,8 @@ public sealed class KeyOffsets
         }
     }
 }
+
+/// <summary>A record's key, as one <see cref="KeyOffsets"/> stores it.</summary>
+/// <param name="High">The upper half of the hash.</param>
+/// <param name="Low">The lower half.</param>
+public readonly record struct KeyHash(ulong High, ulong Low);

@@ -35,6 +35,12 @@ let newestOffsets (pairs: (string * int64) list) =
 
     map
 
+/// Returns the newest offset of a key.
+let offsetOfKey (map: KeyOffsets) (key: byte[]) =
+    let offsets = [| 0L |]
+    map.Find(ReadOnlySpan [| map.HashOf(ReadOnlySpan key) |], Span offsets)
+    Some offsets[0] |> Option.filter ((<>) KeyOffsets.Missing)
+
 let rule nowMs =
     CleaningRule(NowMs = nowMs, DeleteRetentionMs = retentionMs)
 

@@ -16,12 +16,7 @@ let private index (map: KeyOffsets) rule (batch: byte[]) =
     isWhole, indexedTo
 
 let private offsetIn (map: KeyOffsets) (key: string) =
-    let mutable offset = 0L
-
-    if map.TryGet(ReadOnlySpan(Text.Encoding.UTF8.GetBytes key), &offset) then
-        Some offset
-    else
-        None
+    offsetOfKey map (Text.Encoding.UTF8.GetBytes key)
 
 let private indexTests =
     testList "indexing" [

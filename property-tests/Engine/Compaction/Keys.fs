@@ -12,13 +12,7 @@ open Tansu.PropertyTests.Compaction.Given
 
 let private add (map: KeyOffsets) (key: byte[]) offset = map.TryAdd(ReadOnlySpan key, offset)
 
-let private find (map: KeyOffsets) (key: byte[]) =
-    let mutable offset = 0L
-
-    if map.TryGet(ReadOnlySpan key, &offset) then
-        Some offset
-    else
-        None
+let private find = offsetOfKey
 
 let private numbered (number: int) = BitConverter.GetBytes number
 
@@ -103,16 +97,35 @@ let tests =
         }
 
         test "a map as full as it gets has every key" {
-            let map = KeyOffsets 2_400_000L
-            Expect.equal (fill map) 90_000 "keys"
+            // So large a map begins in a part of its memory, and moves its keys when it grows.
+            let memory = Array.create 3_600_000 0xFFuy
+            let map = KeyOffsets(Memory memory)
+            Expect.equal (Array.last memory) 0xFFuy "the rest is untouched"
+            Expect.equal (fill map) 135_000 "keys"
 
-            for number in 0..89_999 do
+            for number in 0..134_999 do
                 if find map (numbered number) <> Some(int64 number) then
                     failtest $"key {number} is lost"
 
-            for number in 90_000..100_000 do
+            for number in 135_000..140_000 do
                 if find map (numbered number) <> None then
                     failtest $"key {number} was not added"
+        }
+
+        test "each map hashes with its own secret, of which both halves count" {
+            Expect.notEqual (largeMap().HashOf(ReadOnlySpan "a"B)) (largeMap().HashOf(ReadOnlySpan "a"B)) "two maps"
+            let secret = UInt128(0x0F0E0D0C0B0A0908UL, 0x0706050403020100UL)
+            let hash = Tansu.Lake.SipHash.WithKey(ReadOnlySpan "a key of 17 bytes"B, secret)
+            Expect.equal (hash.ToString "X32") "183E117D0AEE79FC6315A94062B79114" "the hash of OpenSSL"
+        }
+
+        test "a batch with more keys than are looked up at once keeps the newest record of each" {
+            let count = 3 * KeyOffsets.KeysAtOnce + 5
+            let batch = at100 [ for index in 0 .. 2 * count - 1 -> value $"{index % count}" "v" ]
+            let map, indexedTo = largeMap (), ref 0L
+            Expect.isTrue (BatchCleaner.Index(memory batch, map, rule t0, indexedTo)) "room"
+            let newest = [ for index in count .. 2 * count - 1 -> 100L + int64 index ]
+            Expect.equal (offsetsOf (clean map (rule t0) batch)) newest "offsets"
         }
 
         Check.property "the map is a dictionary that refuses new keys when it is full"
