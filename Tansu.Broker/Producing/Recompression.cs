@@ -11,8 +11,17 @@ namespace Tansu.Broker.Producing;
 internal sealed record Recompression(
     ReadOnlyMemory<byte> Batch, CompressionSetting Setting, long RecordsBytes, int MaxBytes)
 {
+    /// <summary>A thread compresses this many bytes without a break: about a millisecond with gzip.</summary>
+    private const int TurnBytes = 64 * 1024;
+
+    /// <summary>Setting up a codec takes about as long as compressing this many bytes.</summary>
+    private const int SetupBytes = 2 * 1024;
+
     /// <summary>The batch to store; null if the topic's codec makes it too large.</summary>
     public ReadOnlyMemory<byte>? Result { get; private set; } = Batch;
+
+    /// <summary>The batch's share of a turn.</summary>
+    private long CostBytes => SetupBytes + (Setting.IsThorough ? TurnBytes : RecordsBytes);
 
     private long ResultBytes => RecordBatchRecompressor.MostResultBytes(RecordsBytes, MaxBytes);
 
@@ -36,10 +45,18 @@ internal sealed record Recompression(
         {
             using var working = await HeldMemory.TakeAsync(messages.CodecBuffers, workingBytes, cancellationToken);
             long usedBytes = 0;
+            long costBytes = 0;
             foreach (var one in all.Where(one => usedBytes + one.ResultBytes + one.WorkingBytes <= limitBytes))
             {
-                // Leave the thread that receives for other clients, and let their work run between two batches.
-                await Task.Yield();
+                // Leave the thread that receives for other clients, and let their work run between two turns. Small
+                // requests stay on it, so that those which arrive together share a commit.
+                costBytes += one.CostBytes;
+                if (costBytes > TurnBytes)
+                {
+                    await Task.Yield();
+                    costBytes = one.CostBytes;
+                }
+
                 var made = RecordBatchRecompressor.Recompress(one.Batch, one.Setting, one.RecordsBytes, one.MaxBytes);
                 one.Result = made is null ? default(ReadOnlyMemory<byte>?) : made.AsMemory();
                 usedBytes += made?.Length ?? 0;

@@ -6,7 +6,7 @@ namespace Tansu.Codec.Records;
 /// Bytes in a rented array that grows as it is filled. It has a single owner, which disposes it once; slices of it must
 /// not be used after that. Not safe for several threads.
 /// </summary>
-public sealed class PooledBytes : IDisposable
+public sealed class PooledBytes : IBufferWriter<byte>, IDisposable
 {
     /// <summary>The shared pool keeps an array of each size for each thread, so it gets only small ones.</summary>
     private const int MostSharedBytes = 512 * 1024;
@@ -45,6 +45,16 @@ public sealed class PooledBytes : IDisposable
         PoolOf(_array.Length).Return(_array);
         _array = [];
         Length = 0;
+    }
+
+    void IBufferWriter<byte>.Advance(int count) => Advance(count);
+
+    Span<byte> IBufferWriter<byte>.GetSpan(int sizeHint) => ((IBufferWriter<byte>)this).GetMemory(sizeHint).Span;
+
+    Memory<byte> IBufferWriter<byte>.GetMemory(int sizeHint)
+    {
+        Reserve(Math.Max(1, sizeHint));
+        return _array.AsMemory(Length);
     }
 
     /// <summary>

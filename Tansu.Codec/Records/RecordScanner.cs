@@ -97,6 +97,11 @@ internal ref struct RecordScanner(ReadOnlySpan<byte> records) : IRecordOutlines
     {
         public bool IsNull => length < 0;
 
+        public int Start => start;
+
+        /// <summary>The number of bytes; 0 for null.</summary>
+        public int Length => Math.Max(length, 0);
+
         /// <summary>
         /// Returns the bytes of the slice, or null. The explicit default is needed: a plain null would convert to empty
         /// memory, by way of a null array.

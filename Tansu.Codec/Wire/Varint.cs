@@ -47,6 +47,7 @@ public static class Varint
     public static bool Overflows(ReadOnlySpan<byte> read) => read is { Length: MaxLongBytes } and [.., > 1];
 
     /// <summary>Reads a signed number of a record, and drops its bits above 32.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static bool TryReadInt(ReadOnlySpan<byte> bytes, ref int position, out int value)
     {
         // Fast path: nearly all numbers in a record take one byte (deltas, lengths of keys, the number of headers).

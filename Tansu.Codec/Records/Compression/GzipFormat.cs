@@ -7,18 +7,16 @@ namespace Tansu.Codec.Records;
 /// <summary>Gzip (RFC 1952), by the platform's zlib.</summary>
 internal static class GzipFormat
 {
+    /// <summary>The level for which -1 stands.</summary>
+    public const int DefaultLevel = 6;
+
     public static GZipStream Compressing(Stream output, int? level = null) =>
         new(output, new ZLibCompressionOptions { CompressionLevel = level ?? -1 }, leaveOpen: true);
 
     public static void Compress(ReadOnlySpan<byte> bytes, IBufferWriter<byte> output)
     {
-        using var compressed = new MemoryStream();
-        using (var gzip = Compressing(compressed))
-        {
-            gzip.Write(bytes);
-        }
-
-        output.Write(compressed.GetBuffer().AsSpan(0, (int)compressed.Length));
+        using var gzip = Compressing(new AppendingStream(output));
+        gzip.Write(bytes);
     }
 
     /// <summary>

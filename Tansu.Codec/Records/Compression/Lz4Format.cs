@@ -14,11 +14,12 @@ namespace Tansu.Codec.Records;
 /// </remarks>
 internal static class Lz4Format
 {
+    public const int DefaultLevel = 9;
+
     private const uint FrameMagic = 0x184D2204;
     private const uint UncompressedBlockBit = 0x80000000;
     private const int BlockBytes = 64 * 1024;
     private const int DictionaryBytes = 64 * 1024;
-    private const int DefaultLevel = 9;
 
     /// <summary>The largest expansion: a byte of input extends a match by at most 255 bytes.</summary>
     private const int MaxExpansion = 255;

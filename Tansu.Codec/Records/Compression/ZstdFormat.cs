@@ -8,7 +8,7 @@ namespace Tansu.Codec.Records;
 internal static class ZstdFormat
 {
     /// <summary>Kafka's default level.</summary>
-    private const int Level = 3;
+    public const int Level = 3;
 
     /// <summary>
     /// Higher levels get a window of 1 MiB, by which the library also sizes its tables. Level 22 would otherwise take

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Collections;
 
 namespace Tansu.Codec.Records;
@@ -37,19 +36,9 @@ public static class RecordBatchFilter
         // Count the bytes first: some clients read a large zstd frame only if it says its size.
         long totalBytes = 0;
         var header = WriteRecords(batch, isKept, firstOffset, deleteHorizonMs, piece => totalBytes += piece.Length);
-        using var output = new MemoryStream();
-        output.Write(stackalloc byte[RecordBatchHeader.Length]);
-        if (header.RecordCount > 0)
-        {
-            using var packer = new Packer(new CompressionSetting(header.Codec), totalBytes, output, maxBytes);
-            WriteRecords(batch, isKept, firstOffset, deleteHorizonMs, packer.Write);
-            packer.End();
-        }
-
-        var made = output.ToArray();
-        (header with { BatchLength = made.Length - RecordBatchLayout.LengthOverhead }).Write(made);
-        RecordBatchEditor.SetCrc(made);
-        return made;
+        using var packer = new Packer(new CompressionSetting(header.Codec), totalBytes, maxBytes);
+        WriteRecords(batch, isKept, firstOffset, deleteHorizonMs, packer.Write);
+        return packer.End(header);
     }
 
     /// <summary>Writes the kept records. Returns their header, but for length and CRC.</summary>
@@ -63,7 +52,7 @@ public static class RecordBatchFilter
         using var records = new RecordCursor(batch, int.MaxValue);
         var old = records.Header;
         var baseOffset = firstOffset ?? old.BaseOffset;
-        var (length, beginning) = (new ArrayBufferWriter<byte>(), new ArrayBufferWriter<byte>());
+        Span<byte> beginning = stackalloc byte[1 + (3 * Varint.MaxLongBytes)];
         var baseTimestampMs = deleteHorizonMs;
         var maxTimestampMs = RecordBatchHeader.NoTimestamp;
         var count = 0;
@@ -78,14 +67,16 @@ public static class RecordBatchFilter
             count++;
             baseTimestampMs ??= records.TimestampMs;
             maxTimestampMs = Math.Max(maxTimestampMs, records.TimestampMs);
-            beginning.ResetWrittenCount();
-            beginning.Write([(byte)0]);
-            beginning.WriteZigZag(records.TimestampMs - baseTimestampMs.Value);
-            beginning.WriteZigZag(records.Offset - baseOffset);
-            length.ResetWrittenCount();
-            length.WriteZigZag(beginning.WrittenCount + records.RestBytes);
-            write(length.WrittenSpan);
-            write(beginning.WrittenSpan);
+            var timestampDelta = Varint.ToZigZag(records.TimestampMs - baseTimestampMs.Value);
+            var offsetDelta = Varint.ToZigZag(records.Offset - baseOffset);
+
+            // Attributes, timestamp, offset, and the rest.
+            var recordBytes = 1 + Varint.SizeOf(timestampDelta) + Varint.SizeOf(offsetDelta) + records.RestBytes;
+            var length = Varint.Write(beginning, Varint.ToZigZag(recordBytes));
+            beginning[length++] = 0;
+            length += Varint.Write(beginning[length..], timestampDelta);
+            length += Varint.Write(beginning[length..], offsetDelta);
+            write(beginning[..length]);
             records.PassRest(write);
         }
 

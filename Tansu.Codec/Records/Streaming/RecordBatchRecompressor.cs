@@ -30,38 +30,18 @@ public static class RecordBatchRecompressor
         ReadOnlyMemory<byte> batch, CompressionSetting setting, long recordsBytes, int maxBytes)
     {
         _ = RecordBatchHeader.TryRead(batch.Span, out var header);
-        var isPlain = setting.Codec == CompressionCodec.None;
-        if (isPlain && RecordBatchHeader.Length + recordsBytes > maxBytes)
-        {
-            return null;
-        }
-
-        using var output = new MemoryStream(RecordBatchHeader.Length + (isPlain ? (int)recordsBytes : 0));
-        output.Position = RecordBatchHeader.Length;
         try
         {
             var records = batch[RecordBatchHeader.Length..];
             using var input = new UnpackedInput(
                 Unpacker.Open(header.Codec, records, int.MaxValue, Compression.MaxWindowBytes));
-            using var packer = new Packer(setting, recordsBytes, output, maxBytes);
+            using var packer = new Packer(setting, recordsBytes, maxBytes);
             _ = input.TryPass(recordsBytes, packer.Write);
-            packer.End();
+            return packer.End(header) is var made && made.Length <= maxBytes ? made : null;
         }
         catch (RecordFormatException)
         {
             return null;
         }
-
-        if (output.Length > maxBytes)
-        {
-            return null;
-        }
-
-        var made = output.Length == output.Capacity ? output.GetBuffer() : output.ToArray();
-        var attributes = (header.Attributes & ~RecordBatchLayout.CodecMask) | (int)setting.Codec;
-        var length = made.Length - RecordBatchLayout.LengthOverhead;
-        (header with { Attributes = (short)attributes, BatchLength = length }).Write(made);
-        RecordBatchEditor.SetCrc(made);
-        return made;
     }
 }

@@ -16,6 +16,10 @@ public sealed class RecordCursor : IRecordOutlines, IDisposable
     private readonly UnpackedInput _input;
     private readonly ArrayBufferWriter<byte> _key = new();
     private readonly Action<ReadOnlySpan<byte>> _addToKey;
+
+    /// <summary>The current record, if it was read in one piece. Its key then needs no copy.</summary>
+    private RecordScanner.RecordLayout _layout;
+    private bool _isScanned;
     private long _recordEnd;
     private long _timestampDelta;
     private int _offsetDelta;
@@ -59,7 +63,8 @@ public sealed class RecordCursor : IRecordOutlines, IDisposable
     /// <summary>
     /// Bytes that are equal only for equal keys: the first 32 KiB of the key, then the SHA-256 of any further bytes.
     /// </summary>
-    public ReadOnlySpan<byte> KeyIdentity => _key.WrittenSpan;
+    public ReadOnlySpan<byte> KeyIdentity =>
+        _isScanned ? _input.Passed(_layout.End).Slice(_layout.Key.Start, _layout.Key.Length) : _key.WrittenSpan;
 
     /// <summary>The reason why decompression has ended early; Done as long as there is no fault.</summary>
     public DecompressionOutcome Outcome => _input.Outcome;
@@ -76,7 +81,7 @@ public sealed class RecordCursor : IRecordOutlines, IDisposable
     /// <exception cref="RecordFormatException">
     /// The records are malformed or too large, or there are fewer or more than the header says.
     /// </exception>
-    public bool MoveNext() => MoveToKey() && (TryReadRest(readsKey: true) ? true : throw Fault());
+    public bool MoveNext() => TryCountNext() && (TryReadRecord(readsKey: true) ? true : throw Fault());
 
     /// <summary>Gives the memory back.</summary>
     public void Dispose()
@@ -90,7 +95,7 @@ public sealed class RecordCursor : IRecordOutlines, IDisposable
 
     bool IRecordOutlines.TryNextOutline(out RecordOutline outline)
     {
-        var isRecord = TryReadBeginning() && TryReadRest(readsKey: false);
+        var isRecord = TryReadRecord(readsKey: false);
         outline = new RecordOutline(_offsetDelta, _timestampDelta, HasKey);
         return isRecord;
     }
@@ -98,18 +103,7 @@ public sealed class RecordCursor : IRecordOutlines, IDisposable
     /// <summary>
     /// Reads only the timestamp and the offset of the next record. <see cref="PassRest"/> has to follow.
     /// </summary>
-    internal bool MoveToKey()
-    {
-        ObjectDisposedException.ThrowIf(_isDisposed, this);
-        if (_count == Header.RecordCount)
-        {
-            // Compaction keeps an empty batch for its sequence numbers.
-            return _count == 0 || (_input.IsAtEnd && Outcome == DecompressionOutcome.Done) ? false : throw Fault();
-        }
-
-        _count++;
-        return TryReadBeginning() ? true : throw Fault();
-    }
+    internal bool MoveToKey() => TryCountNext() && (TryReadBeginning() ? true : throw Fault());
 
     /// <summary>Moves past the encoded key, value and headers, and shows them to <paramref name="take"/>.</summary>
     internal void PassRest(Action<ReadOnlySpan<byte>>? take)
@@ -122,6 +116,37 @@ public sealed class RecordCursor : IRecordOutlines, IDisposable
 
     /// <summary>Decompresses all further bytes, so that <see cref="Outcome"/> is final.</summary>
     internal void SkipToEnd() => _input.TryPass(long.MaxValue);
+
+    /// <summary>Counts the next record; false after the last one.</summary>
+    private bool TryCountNext()
+    {
+        ObjectDisposedException.ThrowIf(_isDisposed, this);
+        if (_count == Header.RecordCount)
+        {
+            // Compaction keeps an empty batch for its sequence numbers.
+            return _count == 0 || (_input.IsAtEnd && Outcome == DecompressionOutcome.Done) ? false : throw Fault();
+        }
+
+        _count++;
+        return true;
+    }
+
+    /// <summary>Scans a record that the buffer has completely, as most are. Reads any other piece by piece.</summary>
+    private bool TryReadRecord(bool readsKey)
+    {
+        _isScanned = new RecordScanner(_input.Buffered).TryNext(out _layout) && _layout.Key.Length <= MaxPlainKeyBytes;
+        if (!_isScanned)
+        {
+            return TryReadBeginning() && TryReadRest(readsKey);
+        }
+
+        _input.Advance(_layout.End);
+        _timestampDelta = _layout.TimestampDelta;
+        _offsetDelta = _layout.OffsetDelta;
+        HasKey = !_layout.Key.IsNull;
+        HasValue = !_layout.Value.IsNull;
+        return true;
+    }
 
     private bool TryReadBeginning()
     {

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
 
 namespace Tansu.Codec.Records;
 
@@ -19,6 +20,15 @@ internal sealed class UnpackedInput(Unpacker unpacker) : IDisposable
     public DecompressionOutcome Outcome => unpacker.Outcome;
 
     public bool IsAtEnd => Fill(1).Length == _start;
+
+    /// <summary>The unread bytes that are unpacked already. They stay valid until the next read.</summary>
+    public ReadOnlySpan<byte> Buffered => _buffer.AsSpan(_start, _end - _start);
+
+    /// <summary>The last bytes that were read from <see cref="Buffered"/>.</summary>
+    public ReadOnlySpan<byte> Passed(int count) => _buffer.AsSpan(_start - count, count);
+
+    /// <summary>Moves past some of the <see cref="Buffered"/> bytes.</summary>
+    public void Advance(int count) => _start += count;
 
     public bool TryReadInt(out int value) => Varint.TryReadInt(Fill(Varint.MaxIntBytes), ref _start, out value);
 
@@ -49,19 +59,25 @@ internal sealed class UnpackedInput(Unpacker unpacker) : IDisposable
     /// <summary>
     /// Unpacks until this many bytes are unread or none is left. Returns the buffer up to its last byte.
     /// </summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private ReadOnlySpan<byte> Fill(int count)
     {
         if (_end - _start < count)
         {
-            _buffer.AsSpan(_start, _end - _start).CopyTo(_buffer);
-            _bytesBeforeBuffer += _start;
-            (_start, _end) = (0, _end - _start);
-            while (_end < count && unpacker.Read(_buffer.AsSpan(_end)) is > 0 and var read)
-            {
-                _end += read;
-            }
+            Unpack(count);
         }
 
         return _buffer.AsSpan(0, _end);
+    }
+
+    private void Unpack(int count)
+    {
+        Buffered.CopyTo(_buffer);
+        _bytesBeforeBuffer += _start;
+        (_start, _end) = (0, _end - _start);
+        while (_end < count && unpacker.Read(_buffer.AsSpan(_end)) is > 0 and var read)
+        {
+            _end += read;
+        }
     }
 }

@@ -2,10 +2,13 @@
 module Tansu.PropertyTests.Handlers.Recompressing
 
 open System
+open System.Threading
+open System.Threading.Tasks
 open Expecto
 open Tansu.Codec
 open Tansu.Codec.Messages
 open Tansu.Codec.Records
+open Tansu.Broker.Producing
 open Tansu.Broker.Settings
 open Tansu.PropertyTests.Handlers.Desk
 open Tansu.PropertyTests.Handlers.TransactionRig
@@ -205,13 +208,13 @@ let tests =
             task {
                 let messages = Tansu.Broker.Requests.MessageBudget(32L <<< 20, 4L <<< 20)
                 let batch = ReadOnlyMemory(batchAt CompressionCodec.None nowMs 1 1_000_000)
-                use patience = new Threading.CancellationTokenSource(TimeSpan.FromSeconds 30.0)
+                use patience = new CancellationTokenSource(TimeSpan.FromSeconds 30.0)
 
                 let recompress () =
                     let setting = CompressionSetting(CompressionCodec.Zstd, Nullable())
                     let bytes = int64 (batch.Length - RecordBatchHeader.Length)
-                    let one = Tansu.Broker.Producing.Recompression(batch, setting, bytes, 1_048_588)
-                    Tansu.Broker.Producing.Recompression.RunAsync(ResizeArray [ one ], messages, patience.Token)
+                    let one = Recompression(batch, setting, bytes, 1_048_588)
+                    Recompression.RunAsync(ResizeArray [ one ], messages, patience.Token)
 
                 use! _first = recompress ()
                 let firstBytes = messages.Recompressed.HeldBytes
@@ -219,6 +222,37 @@ let tests =
                 Expect.isGreaterThan firstBytes 0L "the first result"
                 Expect.equal messages.Recompressed.HeldBytes (2L * firstBytes) "both results"
                 Expect.equal messages.CodecBuffers.HeldBytes 0L "the buffers"
+            })
+
+        testCaseTask "a small batch stays on its thread to share a commit, unless its level is slow" (fun () ->
+            task {
+                for codec, level, bytes, stays in
+                    [
+                        CompressionCodec.Gzip, -1, 16_000, true
+                        CompressionCodec.Lz4, 9, 16_000, true
+                        CompressionCodec.Zstd, 3, 16_000, true
+                        CompressionCodec.Zstd, 3, 100_000, false
+                        CompressionCodec.Zstd, 19, 100, false
+                    ] do
+                    let batch = ReadOnlyMemory(batchAt CompressionCodec.None nowMs 1 bytes)
+                    let recordsBytes = int64 (batch.Length - RecordBatchHeader.Length)
+                    let one = Recompression(batch, CompressionSetting(codec, level), recordsBytes, 1_048_588)
+                    let messages = Tansu.Broker.Requests.MessageBudget(32L <<< 20, 4L <<< 20)
+
+                    // This scheduler runs one task at a time, so work that yields cannot end before the check.
+                    let! running, isDone =
+                        Task.Factory.StartNew(
+                            (fun () ->
+                                let all = ResizeArray [ one ]
+                                let running = Recompression.RunAsync(all, messages, CancellationToken.None).AsTask()
+                                running, running.IsCompleted),
+                            CancellationToken.None,
+                            TaskCreationOptions.None,
+                            ConcurrentExclusiveSchedulerPair().ExclusiveScheduler
+                        )
+
+                    use! _result = running
+                    Expect.equal isDone stays $"{bytes} bytes of {codec} at level {level}"
             })
 
         deskTest "leaves the copies of a mirror as they are" (fun desk ->
