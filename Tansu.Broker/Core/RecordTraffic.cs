@@ -22,19 +22,6 @@ internal sealed class RecordTraffic
         Interlocked.Add(ref _bytes, bytes);
     }
 
-    /// <summary>Counts the records of batches, and returns their number.</summary>
-    public long Add(RecordBytes batches)
-    {
-        if (batches.Length == 0)
-        {
-            return 0;
-        }
-
-        var records = RecordsIn(batches);
-        Add(records, batches.Length);
-        return records;
-    }
-
     /// <summary>The number of records in valid batches, by their headers.</summary>
     public static long RecordsIn(RecordBytes batches)
     {

@@ -37,6 +37,9 @@ internal sealed class FetchPartition(FetchKey key)
     /// <summary>The error if there is no topic; NONE otherwise.</summary>
     public ErrorCode TopicError { get; set; }
 
+    /// <summary>The number of records in the current response, if that has any.</summary>
+    public long RecordCount { get; set; }
+
     /// <summary>Makes the consumer look for the partition's new leader, unless there is another error.</summary>
     public void Redirect()
     {

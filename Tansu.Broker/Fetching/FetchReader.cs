@@ -1,5 +1,6 @@
 using Tansu.Adapters.Stores;
 using Tansu.Broker.Access;
+using Tansu.Broker.Core;
 using Tansu.Broker.Memory;
 using Tansu.Broker.Network;
 using Tansu.Broker.Requests;
@@ -294,9 +295,15 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
         var counter = broker.CountFetch(context);
         for (var index = 0; index < data.Length; index++)
         {
-            var (topic, records) = (scope.Partitions[index].Topic?.Name, data[index].Records);
-            counter.Add(topic, broker.Fetched.Add(records), records.Length, data[index].ErrorCode);
-            answer.Add(scope.Partitions[index], data[index]);
+            var (partition, bytes) = (scope.Partitions[index], data[index].Records.Length);
+            var recordCount = bytes > 0 ? partition.RecordCount : 0;
+            if (bytes > 0)
+            {
+                broker.Fetched.Add(recordCount, bytes);
+            }
+
+            counter.Add(partition.Topic?.Name, recordCount, bytes, data[index].ErrorCode);
+            answer.Add(partition, data[index]);
         }
 
         counter.Flush();
@@ -384,6 +391,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
                 var maxBytes = (int)Math.Min(limits.MaxBytes, InternalBytes(found.State, partition));
                 var records = found.Shard.GroupRecords.Read(
                     partition.Key.Partition, partition.FetchOffset, maxBytes, broker.NameInOffsets);
+                partition.RecordCount = RecordTraffic.RecordsIn(records);
                 data[index] = Served(partition, found.State, records);
                 limits = limits with { MaxBytes = Math.Max(0, limits.MaxBytes - records.Length) };
                 limits = limits with { AtLeastOneBatch = limits.AtLeastOneBatch && records.Length == 0 };
@@ -539,7 +547,10 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
         try
         {
             var batches = read.Records;
-            var records = Fillers.Remove(batches, EndOf(state), out var next);
+            var (next, recordCount) = (read.Offset, read.DenseRecordCount ?? 0);
+            var records = read.DenseRecordCount is null
+                ? Fillers.Remove(batches, EndOf(state), out next, out recordCount)
+                : batches;
 
             // Read on after mere fillers. Clients rotate their partitions, so the others get their turn as the first.
             while (isFirst && records.Length == 0 && batches.Length > 0)
@@ -549,7 +560,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
                 var maxChunkBytes = Math.Max(_oversizedBytes, CompactionLimits.Default.MaxChunkBytes);
                 await TryRunAsync(new([further], limits, Lease) { MaxChunkBytes = maxChunkBytes }, cancellationToken);
                 batches = further.Failure is null ? further.Records : throw further.Failure;
-                records = Fillers.Remove(batches, EndOf(state), out next);
+                records = Fillers.Remove(batches, EndOf(state), out next, out recordCount);
             }
 
             if (request.IsolationLevel == ReadCommitted)
@@ -557,6 +568,7 @@ internal sealed class FetchReader(RecordAccess broker, RequestContext context, F
                 state = await WithAbortedAsync(shard, state, partition.FetchOffset, records, cancellationToken);
             }
 
+            partition.RecordCount = recordCount;
             return Served(partition, state, records);
         }
         catch (Exception failure) when (failure is StoreException or TimeoutException)

@@ -10,22 +10,28 @@ public static class Fillers
     /// <param name="records">Whole batches with their offsets set.</param>
     /// <param name="endOffset">The end of the log for this consumer.</param>
     /// <param name="nextOffset">The offset after the last batch, even if that was removed; 0 without batches.</param>
-    public static RecordBytes Remove(RecordBytes records, long endOffset, out long nextOffset)
+    /// <param name="recordCount">The number of records in the result.</param>
+    public static RecordBytes Remove(RecordBytes records, long endOffset, out long nextOffset, out long recordCount)
     {
         nextOffset = 0;
+        recordCount = 0;
         List<ReadOnlyMemory<byte>>? kept = null;
         for (var index = 0; index < records.Count; index++)
         {
             var piece = records[index];
             var start = 0;
-            foreach (var batch in new RecordBatches(piece))
+            foreach (var (position, header) in new RecordBatches(piece))
             {
-                nextOffset = batch.Header.LastOffset + 1;
-                if (batch.Header is { IsControl: true, ProducerId: CopiedBatches.ProducerId } && nextOffset < endOffset)
+                nextOffset = header.LastOffset + 1;
+                if (header.IsFiller && nextOffset < endOffset)
                 {
                     kept ??= PiecesBefore(records, index);
-                    AddUnlessEmpty(kept, piece[start..batch.Position]);
-                    start = batch.Position + batch.TotalLength;
+                    AddUnlessEmpty(kept, piece[start..position]);
+                    start = position + header.TotalLength;
+                }
+                else
+                {
+                    recordCount += header.RecordCount;
                 }
             }
 

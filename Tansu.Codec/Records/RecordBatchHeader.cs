@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 
 namespace Tansu.Codec.Records;
 
@@ -97,6 +98,9 @@ public readonly record struct RecordBatchHeader
     /// <summary>Whether an idempotent or transactional producer made the batch.</summary>
     public bool HasProducerId => ProducerId > NoProducerId;
 
+    /// <summary>Whether the batch only covers offsets without records (<see cref="CopiedBatches.Filler"/>).</summary>
+    public bool IsFiller => IsControl && ProducerId == CopiedBatches.ProducerId;
+
     /// <summary>The last offset that the batch covers.</summary>
     public long LastOffset => BaseOffset + LastOffsetDelta;
 
@@ -114,22 +118,35 @@ public readonly record struct RecordBatchHeader
     /// </returns>
     public static bool TryRead(ReadOnlySpan<byte> bytes, out RecordBatchHeader header)
     {
-        header = default;
+        var isHeader = TotalLengthOf(bytes) > 0;
+        header = isHeader ? Read(bytes) : default;
+        return isHeader;
+    }
+
+    /// <summary>The length of the batch that begins the bytes; 0 where <see cref="TryRead"/> fails.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    internal static int TotalLengthOf(ReadOnlySpan<byte> bytes)
+    {
         if (bytes.Length < Length || bytes[RecordBatchLayout.Magic] != CurrentMagic)
         {
-            return false;
+            return 0;
         }
 
-        var batchLength = BinaryPrimitives.ReadInt32BigEndian(bytes[RecordBatchLayout.BatchLength..]);
-        if (batchLength is < Length - RecordBatchLayout.LengthOverhead or > int.MaxValue - RecordBatchLayout.LengthOverhead)
-        {
-            return false;
-        }
+        // A length that overflows becomes negative.
+        var length = RecordBatchLayout.LengthOverhead
+            + BinaryPrimitives.ReadInt32BigEndian(bytes[RecordBatchLayout.BatchLength..]);
+        return length >= Length ? length : 0;
+    }
 
-        header = new RecordBatchHeader
+    /// <summary>Reads a valid header. Inlined, so that a loop over batches decodes only the fields it uses.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    internal static RecordBatchHeader Read(ReadOnlySpan<byte> bytes)
+    {
+        bytes = bytes[..Length];
+        return new RecordBatchHeader
         {
             BaseOffset = BinaryPrimitives.ReadInt64BigEndian(bytes),
-            BatchLength = batchLength,
+            BatchLength = BinaryPrimitives.ReadInt32BigEndian(bytes[RecordBatchLayout.BatchLength..]),
             PartitionLeaderEpoch = BinaryPrimitives.ReadInt32BigEndian(bytes[RecordBatchLayout.PartitionLeaderEpoch..]),
             Crc = BinaryPrimitives.ReadUInt32BigEndian(bytes[RecordBatchLayout.Crc..]),
             Attributes = BinaryPrimitives.ReadInt16BigEndian(bytes[RecordBatchLayout.Attributes..]),
@@ -141,7 +158,6 @@ public readonly record struct RecordBatchHeader
             BaseSequence = BinaryPrimitives.ReadInt32BigEndian(bytes[RecordBatchLayout.BaseSequence..]),
             RecordCount = BinaryPrimitives.ReadInt32BigEndian(bytes[RecordBatchLayout.RecordCount..]),
         };
-        return true;
     }
 
     /// <summary>Whether the batch has the CRC that its header says.</summary>

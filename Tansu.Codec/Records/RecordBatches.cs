@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Tansu.Codec.Records;
 
 /// <summary>
@@ -37,11 +39,16 @@ public readonly struct RecordBatches(ReadOnlyMemory<byte> bytes)
     public ref struct Enumerator
     {
         private readonly ReadOnlySpan<byte> _bytes;
+        private int _position;
 
         internal Enumerator(ReadOnlySpan<byte> bytes) => _bytes = bytes;
 
         /// <summary>The batch that the last <see cref="MoveNext"/> reached.</summary>
-        public Entry Current { get; private set; }
+        public readonly Entry Current
+        {
+            [MethodImpl(MethodImplOptions.AggressiveInlining)]
+            get => new(_position, RecordBatchHeader.Read(_bytes[_position..]));
+        }
 
         /// <summary>
         /// The length of all batches so far. At the end, bytes after this position are not a whole batch.
@@ -49,16 +56,18 @@ public readonly struct RecordBatches(ReadOnlyMemory<byte> bytes)
         public int ConsumedBytes { get; private set; }
 
         /// <summary>Moves to the next batch, if all of it is in the range.</summary>
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
         public bool MoveNext()
         {
             var rest = _bytes[ConsumedBytes..];
-            if (!RecordBatchHeader.TryRead(rest, out var header) || header.TotalLength > rest.Length)
+            var length = RecordBatchHeader.TotalLengthOf(rest);
+            if (length == 0 || length > rest.Length)
             {
                 return false;
             }
 
-            Current = new Entry(ConsumedBytes, header);
-            ConsumedBytes += header.TotalLength;
+            _position = ConsumedBytes;
+            ConsumedBytes += length;
             return true;
         }
     }

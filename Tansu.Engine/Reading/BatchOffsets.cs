@@ -17,16 +17,22 @@ internal static class BatchOffsets
     /// <param name="maxTimestampMs">The largest timestamp of the batches, according to the log.</param>
     /// <param name="leaderEpoch">The leader epoch.</param>
     /// <param name="keepsOffsets">Whether the batches have their offsets already, which may have gaps.</param>
-    public static void Place(
+    /// <returns>Whether the batches are dense: each offset has a record, and no batch is a filler.</returns>
+    public static bool Place(
         Span<byte> bytes, long baseOffset, long maxTimestampMs, int leaderEpoch = LeaderEpoch, bool keepsOffsets = false)
     {
         var next = baseOffset;
+        var isDense = true;
         while (RecordBatchHeader.TryRead(bytes, out var header) && header.TotalLength <= bytes.Length)
         {
-            PlaceOne(bytes, keepsOffsets ? header.BaseOffset : next, maxTimestampMs, leaderEpoch);
+            var offset = keepsOffsets ? header.BaseOffset : next;
+            PlaceOne(bytes, offset, maxTimestampMs, leaderEpoch);
+            isDense &= offset == next && header.RecordCount == header.LastOffsetDelta + 1L && !header.IsFiller;
             next += header.LastOffsetDelta + 1L;
             bytes = bytes[header.TotalLength..];
         }
+
+        return isDense;
     }
 
     /// <summary>Sets the fields of the first batch in the bytes, as <see cref="Place"/> does for all.</summary>

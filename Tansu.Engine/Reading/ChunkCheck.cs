@@ -11,21 +11,17 @@ namespace Tansu.Engine.Reading;
 internal static class ChunkCheck
 {
     /// <summary>Checks the batches of a chunk, and sets their base offsets, leader epochs and append times.</summary>
-    /// <returns>The finding if the bytes are damaged; otherwise null.</returns>
-    public static string? Prepare(Chunk chunk, Span<byte> bytes, int leaderEpoch = BatchOffsets.LeaderEpoch)
-    {
-        var finding = Verify(chunk, bytes);
-        if (finding is null)
-        {
-            BatchOffsets.Place(bytes, chunk.BaseOffset, chunk.MaxTimestampMs, leaderEpoch, chunk.Source.IsSegment);
-        }
-
-        return finding;
-    }
+    /// <returns>The finding if the bytes are corrupt, and then perhaps partly changed; otherwise null.</returns>
+    public static string? Prepare(Chunk chunk, Span<byte> bytes, int leaderEpoch = BatchOffsets.LeaderEpoch) =>
+        Verify(chunk, bytes, prepared: bytes, leaderEpoch);
 
     /// <summary>Checks the batches of a chunk without changing them.</summary>
     /// <returns>The finding if the bytes are corrupt; otherwise null.</returns>
-    public static string? Verify(Chunk chunk, ReadOnlySpan<byte> bytes)
+    public static string? Verify(Chunk chunk, ReadOnlySpan<byte> bytes) =>
+        Verify(chunk, bytes, prepared: [], BatchOffsets.LeaderEpoch);
+
+    /// <summary>Walks the batches once. The bytes to prepare are the same ones, or none.</summary>
+    private static string? Verify(in Chunk chunk, ReadOnlySpan<byte> bytes, Span<byte> prepared, int leaderEpoch)
     {
         var next = chunk.BaseOffset;
         for (var position = 0; position < bytes.Length;)
@@ -36,7 +32,10 @@ internal static class ChunkCheck
                 return $"no complete batch begins at byte {chunk.Position + position}";
             }
 
-            if (VerifyBatch(chunk, header, rest, position, ref next) is { } finding)
+            var finding = prepared.IsEmpty
+                ? VerifyBatch(chunk, header, rest, position, ref next)
+                : PrepareBatch(chunk, header, prepared[position..], position, ref next, leaderEpoch);
+            if (finding is not null)
             {
                 return finding;
             }
@@ -49,7 +48,7 @@ internal static class ChunkCheck
 
     /// <summary>Checks and prepares the batch at a position in a chunk, and advances the expected offset.</summary>
     public static string? PrepareBatch(
-        Chunk chunk, in RecordBatchHeader header, Span<byte> bytes, int position, ref long next, int leaderEpoch)
+        in Chunk chunk, in RecordBatchHeader header, Span<byte> bytes, int position, ref long next, int leaderEpoch)
     {
         var finding = VerifyBatch(chunk, header, bytes, position, ref next);
         if (finding is null)
@@ -61,7 +60,7 @@ internal static class ChunkCheck
     }
 
     private static string? VerifyBatch(
-        Chunk chunk, in RecordBatchHeader header, ReadOnlySpan<byte> bytes, int position, ref long next)
+        in Chunk chunk, in RecordBatchHeader header, ReadOnlySpan<byte> bytes, int position, ref long next)
     {
         if (!header.IsIntact(bytes[..header.TotalLength]))
         {

@@ -28,13 +28,16 @@ public sealed class PartitionRead(RecordsReader reader, Partition state, long of
     /// <summary>The reason why the first batch could not be read; null if nothing failed before it.</summary>
     public StoreException? Failure { get; private set; }
 
+    /// <summary>The number of records, if the batches are known to have no gaps or fillers; otherwise null.</summary>
+    public long? DenseRecordCount { get; private set; } = 0;
+
+    /// <summary>The next offset to read.</summary>
+    public long Offset { get; private set; } = offset;
+
     internal RecordsReader Reader => reader;
 
     /// <summary>The chunks after the partition's index pages.</summary>
     internal ChunkList Chunks { get; init; } = state.Chunks;
-
-    /// <summary>The next offset to read.</summary>
-    internal long Offset { get; private set; } = offset;
 
     internal long EndOffset => endOffset;
 
@@ -103,14 +106,16 @@ public sealed class PartitionRead(RecordsReader reader, Partition state, long of
 
     /// <summary>Adds as many batches of the next chunk as fit, and returns their length.</summary>
     /// <param name="chunk">The chunk.</param>
-    /// <param name="bytes">Verified batches: the whole chunk, a slice from the next offset on, or none.</param>
+    /// <param name="batches">The whole chunk, a slice from the next offset on, or none.</param>
     /// <param name="responseBytes">The space that is left in the response.</param>
     /// <param name="atLeastOneBatch">Whether the first batch may exceed the limits.</param>
     /// <param name="copies">Provides the memory for a copy of the batches; null refers to the given bytes.</param>
     internal int Append(
-        Chunk chunk, ReadOnlyMemory<byte> bytes, int responseBytes, bool atLeastOneBatch, RecordLease? copies)
+        in Chunk chunk, VerifiedBatches batches, int responseBytes, bool atLeastOneBatch, RecordLease? copies)
     {
-        var (start, end) = Cut(chunk, bytes, Math.Min(LeftBytes, responseBytes), atLeastOneBatch);
+        var bytes = batches.Bytes;
+        var (start, end, baseOffset, nextOffset) =
+            Cut(chunk, bytes, Math.Min(LeftBytes, responseBytes), atLeastOneBatch);
         if (start == end)
         {
             IsDone = true;
@@ -132,7 +137,8 @@ public sealed class PartitionRead(RecordsReader reader, Partition state, long of
 
         _slices[_count++] = slice;
         LeftBytes = Math.Max(0, LeftBytes - (end - start));
-        Offset = end == chunk.Length ? chunk.LastOffset + 1 : new RecordBatches(bytes[start..end]).EndOffset();
+        Offset = nextOffset;
+        DenseRecordCount = batches.IsDense ? DenseRecordCount + (nextOffset - baseOffset) : null;
         IsDone = Offset <= chunk.LastOffset || LeftBytes == 0;
         if (bytes.Length == chunk.Length && end < chunk.Length)
         {
@@ -143,31 +149,34 @@ public sealed class PartitionRead(RecordsReader reader, Partition state, long of
     }
 
     /// <summary>Finds the batches that fit, from the one that contains the next offset on.</summary>
-    private (int Start, int End) Cut(Chunk chunk, ReadOnlyMemory<byte> bytes, int limitBytes, bool atLeastOneBatch)
+    private (int Start, int End, long BaseOffset, long NextOffset) Cut(
+        in Chunk chunk, ReadOnlyMemory<byte> bytes, int limitBytes, bool atLeastOneBatch)
     {
-        if (Offset <= chunk.BaseOffset && chunk.LastOffset < endOffset && bytes.Length <= limitBytes)
+        if (bytes.Length == chunk.Length
+            && Offset <= chunk.BaseOffset && chunk.LastOffset < endOffset && bytes.Length <= limitBytes)
         {
-            return (0, bytes.Length);
+            return (0, bytes.Length, chunk.BaseOffset, chunk.LastOffset + 1);
         }
 
-        var start = 0;
-        var end = 0;
-        foreach (var batch in new RecordBatches(bytes))
+        var (start, end, baseOffset, nextOffset) = (0, 0, 0L, 0L);
+        foreach (var (position, header) in new RecordBatches(bytes))
         {
-            var batchEnd = batch.Position + batch.TotalLength;
-            if (batch.Header.LastOffset < Offset)
+            var batchEnd = position + header.TotalLength;
+            if (header.LastOffset < Offset)
             {
                 start = batchEnd;
             }
-            else if (batch.Header.BaseOffset >= endOffset
+            else if (header.BaseOffset >= endOffset
                 || (batchEnd - start > limitBytes && !(atLeastOneBatch && start == end)))
             {
                 break;
             }
 
+            baseOffset = position == start ? header.BaseOffset : baseOffset;
+            nextOffset = header.LastOffset + 1;
             end = batchEnd;
         }
 
-        return (start, end);
+        return (start, end, baseOffset, nextOffset);
     }
 }

@@ -130,18 +130,22 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
         }
 
         var chunks = read.Chunks;
-        for (var index = chunks.IndexOf(read.Offset);
-            index < chunks.Count && chunks[index].BaseOffset < read.EndOffset && !read.IsDone && !IsFull;
-            index++)
+        for (var index = chunks.IndexOf(read.Offset); index < chunks.Count && !read.IsDone && !IsFull; index++)
         {
-            var isRetained = read.Reader.IsRetained(chunks[index]);
-            var bytes = read.Reader.Cached(chunks[index], LeaseFor(isRetained));
-            if (bytes.IsEmpty)
+            var chunk = chunks[index];
+            if (chunk.BaseOffset >= read.EndOffset)
+            {
+                break;
+            }
+
+            var isRetained = read.Reader.IsRetained(chunk);
+            var batches = read.Reader.Cached(chunk, LeaseFor(isRetained));
+            if (batches.Bytes.IsEmpty)
             {
                 return false;
             }
 
-            Append(read, chunks[index], bytes, isRetained);
+            Append(read, chunk, batches, isRetained);
         }
 
         return true;
@@ -149,9 +153,9 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
 
     private RecordLease LeaseFor(bool isRetained) => isRetained ? _retained ??= new RecordLease() : lease;
 
-    private void Append(PartitionRead read, Chunk chunk, ReadOnlyMemory<byte> bytes, bool isRetained) =>
+    private void Append(PartitionRead read, in Chunk chunk, VerifiedBatches batches, bool isRetained) =>
         ResponseBytes +=
-            read.Append(chunk, bytes, limits.MaxBytes - ResponseBytes, NeedsBatch, isRetained ? lease : null);
+            read.Append(chunk, batches, limits.MaxBytes - ResponseBytes, NeedsBatch, isRetained ? lease : null);
 
     /// <summary>Lists the partitions' chunks. Reads index pages concurrently, but only enough for the plan.</summary>
     private async ValueTask ListAsync(int first, ReadLimits rest, CancellationToken cancellationToken)
@@ -224,7 +228,7 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
             var reader = ReaderOf(piece);
             piece.IsRetained = reader.IsRetained(piece.Chunk);
             piece.Records = reader.Cached(piece.Chunk, LeaseFor(piece.IsRetained));
-            if (piece.Records.IsEmpty)
+            if (piece.Records.Bytes.IsEmpty)
             {
                 var shared = Buffer.Acquire(piece.BytesIn(reader.Shard));
                 loads.Add(shared is null ? RecoverAsync(piece, null) : CopyAsync(shared, [piece]));
@@ -359,7 +363,7 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
         }
 
         var isIntact = ChunkCheck.Prepare(piece.Chunk, bytes.Span, ReaderOf(piece).LeaderEpoch) is null;
-        piece.Records = isIntact ? bytes : default;
+        piece.Records = isIntact ? new(bytes) : default;
         return isIntact;
     }
 
@@ -367,7 +371,7 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
     {
         var offset = Math.Max(_wanted[piece.Partition].Offset, piece.Chunk.BaseOffset);
         var records = await new ChunkSlice(ReaderOf(piece), piece, offset).ReadAsync(FillAsync, lease);
-        piece.Records = records ?? default;
+        piece.Records = new(records ?? default);
         return records is not null;
 
         ValueTask FillAsync(int position, Memory<byte> destination)
@@ -404,7 +408,7 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
 
                 var bytes = lease.Allocate(piece.Chunk.Length);
                 await ReaderOf(piece).ReadFromStoreAsync(piece.Chunk, bytes);
-                piece.Records = bytes;
+                piece.Records = new(bytes);
                 return;
             }
         }
@@ -430,10 +434,10 @@ public sealed class ReadExecutor(IReadOnlyList<PartitionRead> reads, ReadLimits 
         {
             Buffer.MarkRead(read.Reader.Key(chunk, CacheKey.Whole), chunk.Position + chunk.Length);
         }
-        else if (read.Offset <= chunk.LastOffset && !limits.IsBehind && piece.Records.Length == chunk.Length)
+        else if (read.Offset <= chunk.LastOffset && !limits.IsBehind && piece.Records.Bytes.Length == chunk.Length)
         {
             // Share groups and tables return for the rest of the chunk, at offsets that have no cursor.
-            read.Reader.Keep(chunk, new(piece.Records));
+            read.Reader.Keep(chunk, new(piece.Records.Bytes));
         }
     }
 

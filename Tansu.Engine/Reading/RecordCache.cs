@@ -25,6 +25,9 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
     /// <summary>The number of blocks that even the smallest region may have.</summary>
     private const int LeastBlocksPerRegion = 256;
 
+    /// <summary>Copying this many bytes under the lock takes less time than a lease.</summary>
+    private const int MaxLockedCopyBytes = 2048;
+
     private readonly Lock _lock = new();
     private readonly Dictionary<CacheKey, Block> _blocks = [];
 
@@ -80,19 +83,25 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
     /// <param name="bytes">The block's bytes.</param>
     public bool TryGet(CacheKey key, RecordLease lease, out ReadOnlyMemory<byte> bytes)
     {
+        var block = Find(key, lease);
+        bytes = block?.Memory ?? default;
+        return block is not null;
+    }
+
+    /// <summary>Does the same as <see cref="TryGet"/>; null if there is no such block.</summary>
+    internal Block? Find(CacheKey key, RecordLease lease)
+    {
         lock (_lock)
         {
             if (!_blocks.TryGetValue(key, out var block))
             {
-                bytes = default;
                 _misses++;
-                return false;
+                return null;
             }
 
             _hits++;
             lease.Take(this, block.Region);
-            bytes = block.Region.Bytes.AsMemory(block.Start, block.Length);
-            return true;
+            return block;
         }
     }
 
@@ -103,7 +112,7 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
     /// <param name="isInRing">Whether the block would be here even if it were merged.</param>
     internal bool TryCopy(CacheKey key, int position, Span<byte> destination, out bool isInRing)
     {
-        using var lease = new RecordLease();
+        RecordLease lease;
         Block block;
         lock (_lock)
         {
@@ -113,10 +122,21 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
             }
 
             isInRing = !block.Region.IsRetained;
+            if (destination.Length <= MaxLockedCopyBytes)
+            {
+                block.Memory.Span.Slice(position, destination.Length).CopyTo(destination);
+                return true;
+            }
+
+            lease = new RecordLease();
             lease.Take(this, block.Region);
         }
 
-        block.Memory.Span.Slice(position, destination.Length).CopyTo(destination);
+        using (lease)
+        {
+            block.Memory.Span.Slice(position, destination.Length).CopyTo(destination);
+        }
+
         return true;
     }
 
@@ -346,6 +366,9 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
     {
         /// <summary>The memory to write before the block is published.</summary>
         public Memory<byte> Memory => Region.Bytes.AsMemory(Start, Length);
+
+        /// <summary>Whether all batches are known to be dense (<see cref="BatchOffsets.Place"/>).</summary>
+        public bool IsDense { get; init; }
     }
 
     /// <summary>Memory whose blocks are evicted together.</summary>

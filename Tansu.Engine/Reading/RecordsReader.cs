@@ -43,6 +43,12 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         init => _price = _price with { MinSlicedChunkBytes = value };
     }
 
+    /// <summary>The shard's log.</summary>
+    internal IEventLog Log => log;
+
+    /// <summary>The store's objects.</summary>
+    internal IBlobStore Blobs => blobs;
+
     /// <summary>The name of the shard's log.</summary>
     internal string LogName => log.Name;
 
@@ -92,7 +98,7 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// <summary>Reads one chunk as <see cref="ReadChunkAsync"/> does, but adds nothing to the cache.</summary>
     public async ValueTask<ReadOnlyMemory<byte>> PeekChunkAsync(Chunk chunk, RecordLease lease)
     {
-        if (Cached(chunk, lease) is { IsEmpty: false } cached)
+        if (Cached(chunk, lease).Bytes is { IsEmpty: false } cached)
         {
             return cached;
         }
@@ -156,6 +162,11 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     /// <param name="isRecent">Whether consumers would find the chunk in the cache even without merging.</param>
     internal bool TryCopy(Chunk chunk, Span<byte> destination, out bool isRecent)
     {
+        if (cache.CapacityBytes == 0)
+        {
+            return isRecent = false;
+        }
+
         if (cache.TryCopy(Key(chunk, CacheKey.Whole), chunk.Position, destination, out isRecent)
             || cache.TryCopy(Key(chunk, chunk.Position), 0, destination, out isRecent))
         {
@@ -172,7 +183,9 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
         if (cache.Reserve(chunk.Length, lease) is { } block)
         {
             bytes.CopyTo(block.Memory.Span);
-            cache.Publish(Key(chunk, chunk.Position), block);
+            var isDense = BatchOffsets.Place(
+                block.Memory.Span, chunk.BaseOffset, chunk.MaxTimestampMs, LeaderEpoch, keepsOffsets: true);
+            cache.Publish(Key(chunk, chunk.Position), block with { IsDense = isDense });
         }
     }
 
@@ -220,17 +233,22 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
             position += written.Slices[index].Length;
         }
 
+        var isDense = true;
+        var placedBytes = 0;
         for (var index = 0; index < events.Count; index++)
         {
             if (events[index] is ShardEvent.BatchAppended { batch: var batch } && batch.DataObject == written.DataObject)
             {
-                BatchOffsets.Place(
+                isDense &= BatchOffsets.Place(
                     bytes.Slice(batch.Position, batch.Length), batch.BaseOffset, batch.MaxTimestampMs, LeaderEpoch);
+                placedBytes += batch.Length;
             }
         }
 
+        // The rest of an entry is markers and gaps, but that of a data object may be the batches of other entries.
+        isDense &= written.DataObject is null || placedBytes == written.Length;
         var key = new CacheKey(shard, written.DataObject is null ? entryNumber : 0, written.DataObject, CacheKey.Whole);
-        return new KeptRecords(cache, key, block, lease);
+        return new KeptRecords(cache, key, block with { IsDense = isDense }, lease);
     }
 
     /// <summary>
@@ -287,33 +305,36 @@ public sealed class RecordsReader(int shard, IEventLog log, IBlobStore blobs, Re
     internal bool IsRetained(Chunk chunk) => cache.IsRetained(Key(chunk, CacheKey.Whole));
 
     /// <summary>A chunk's bytes from the record cache, with offsets set; empty if they are not there.</summary>
-    internal ReadOnlyMemory<byte> Cached(Chunk chunk, RecordLease lease)
+    internal VerifiedBatches Cached(in Chunk chunk, RecordLease lease)
     {
-        if (cache.TryGet(Key(chunk, CacheKey.Whole), lease, out var whole))
+        if (cache.Find(Key(chunk, CacheKey.Whole), lease) is { } whole)
         {
-            return Placed(whole.Slice(chunk.Position, chunk.Length), chunk);
+            return Placed(new(whole.Memory.Slice(chunk.Position, chunk.Length), whole.IsDense), chunk);
         }
 
         // A chunk can have grown since it was cached, because consecutive batches of one entry become one chunk.
-        return cache.TryGet(Key(chunk, chunk.Position), lease, out var part) && part.Length == chunk.Length ? Placed(part, chunk) : default;
+        return cache.Find(Key(chunk, chunk.Position), lease) is { } part && part.Length == chunk.Length
+            ? Placed(new(part.Memory, part.IsDense), chunk)
+            : default;
     }
 
     /// <summary>
     /// Returns a chunk's bytes with the chunk's own offsets, in a copy if necessary. The markers of one transaction
     /// share their bytes, so cached bytes may have the offsets of another partition, or none.
     /// </summary>
-    private ReadOnlyMemory<byte> Placed(ReadOnlyMemory<byte> bytes, Chunk chunk)
+    private VerifiedBatches Placed(VerifiedBatches batches, in Chunk chunk)
     {
-        if (RecordBatchHeader.TryRead(bytes.Span, out var first)
+        if (RecordBatchHeader.TryRead(batches.Bytes.Span, out var first)
             && first.BaseOffset == chunk.BaseOffset
             && first.PartitionLeaderEpoch == LeaderEpoch)
         {
-            return bytes;
+            return batches;
         }
 
-        var placed = bytes.ToArray();
-        BatchOffsets.Place(placed, chunk.BaseOffset, chunk.MaxTimestampMs, LeaderEpoch, chunk.Source.IsSegment);
-        return placed;
+        var placed = batches.Bytes.ToArray();
+        var isDense =
+            BatchOffsets.Place(placed, chunk.BaseOffset, chunk.MaxTimestampMs, LeaderEpoch, chunk.Source.IsSegment);
+        return new(placed, isDense);
     }
 
     /// <summary>Reads a chunk straight from the store, checks it, and sets its offsets.</summary>

@@ -112,20 +112,20 @@ let recordBatch (records: int) (valueBytes: int) =
 
     builder.Build()
 
-let appendCommand key (records: int) (bytes: byte array) : ShardCommand =
-    AppendBatches [|
-        {
-            Partition = key
-            Length = bytes.Length
-            LastOffsetDelta = records - 1
-            MaxTimestampMs = int64 records
-            ProducerId = Absent.ProducerId
-            ProducerEpoch = Absent.ProducerEpoch
-            BaseSequence = Absent.Sequence
-            Transaction = 0L
-            BumpsEpoch = false
-        }
-    |]
+let batchToAppend key (records: int) (bytes: byte array) : BatchToAppend = {
+    Partition = key
+    Length = bytes.Length
+    LastOffsetDelta = records - 1
+    MaxTimestampMs = int64 records
+    ProducerId = Absent.ProducerId
+    ProducerEpoch = Absent.ProducerEpoch
+    BaseSequence = Absent.Sequence
+    Transaction = 0L
+    BumpsEpoch = false
+}
+
+let appendCommand key records bytes : ShardCommand =
+    AppendBatches [| batchToAppend key records bytes |]
 
 /// Describes a batch of one record from the idempotent producer 7.
 let sequenced key (sequence: int) (bytes: byte array) : BatchToAppend = {

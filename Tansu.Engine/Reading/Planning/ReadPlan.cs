@@ -104,7 +104,7 @@ internal sealed class ReadPiece(int partition, Chunk chunk)
     public bool IsRetained { get; set; }
 
     /// <summary>The verified batches; empty if there are none.</summary>
-    public ReadOnlyMemory<byte> Records { get; set; }
+    public VerifiedBatches Records { get; set; }
 
     public ByteRange BytesIn(int shard) =>
         new(CacheKey.Of(shard, chunk, CacheKey.Whole), chunk.Position + (Cursor?.Position ?? 0), Length);

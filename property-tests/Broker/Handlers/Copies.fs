@@ -71,8 +71,11 @@ let tests =
                         13L, 1, [ 20L ]
                         23L, 1, [ 23L ]
                     ] do
+                    let before = desk.Broker.Fetched.Records
                     let! fetched = desk.Ask<_, FetchResponse>(fetch "t" [ wanted 0 offset maxBytes ], 12)
                     Expect.equal (baseOffsets fetched.Responses[0].Partitions[0]) expected $"from offset {offset}"
+                    let records = expected |> List.sumBy (fun first -> if first = 23L then 1L else 3L)
+                    Expect.equal (desk.Broker.Fetched.Records - before) records "the records that are counted"
             })
 
         deskTest "are refused as a whole if a batch is wrong" (fun desk ->

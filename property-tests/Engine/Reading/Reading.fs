@@ -398,7 +398,36 @@ let private compacted =
             one.reader.LeaderEpoch <- 1
             one.reader.Keep(chunk, Buffers.ReadOnlySequence bytes)
             use lease = new RecordLease()
-            Expect.equal (baseOffsets (one.reader.Cached(chunk, lease))) [ 7L; 20L; 30L ] "the offsets"
+            let cached = one.reader.Cached(&chunk, lease)
+            Expect.equal (baseOffsets cached.Bytes) [ 7L; 20L; 30L ] "the offsets"
+            Expect.isFalse cached.IsDense "the gaps have no records"
         })
 
-let tests = testList "reading" [ reading; compacted; waiting ]
+let private counted =
+    testCaseTask "a read counts the records of cached batches by their offsets, wherever it begins and ends" (fun () ->
+        task {
+            let! one = openMember (MemorySpace())
+            let batches = Array.init 4 (fun _ -> recordBatch 3 10)
+            let command = AppendBatches [| for batch in batches -> batchToAppend (partition 0) 3 batch |]
+
+            for _ in 1..2 do
+                let payload = Payload(Array.map ReadOnlyMemory batches, Array.create 4 0)
+                let! _ = one.replica.SubmitAsync(command, payload, patience)
+                ()
+
+            let state = Shard.partition (partition 0) one.replica.Current.State
+            Expect.equal state.Chunks.Count 2 "chunks of several batches"
+
+            for offset in 0L .. 23L do
+                for count in 1..8 do
+                    use lease = new RecordLease()
+                    let limits = ReadLimits(count * batchBytes, true)
+                    let read = PartitionRead(one.reader, state, offset, 24L, limits.MaxBytes)
+                    do! ReadExecutor([| read |], limits, lease).RunAsync CancellationToken.None
+                    let served = baseOffsets (read.Records.Joined())
+                    Expect.equal served.Length (min count (8 - int offset / 3)) "batches"
+                    Expect.equal read.DenseRecordCount (Nullable(3L * int64 served.Length)) "records"
+                    Expect.equal read.Offset (List.last served + 3L) "the next offset"
+        })
+
+let tests = testList "reading" [ reading; compacted; counted; waiting ]
