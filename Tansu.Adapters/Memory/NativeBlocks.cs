@@ -51,6 +51,20 @@ internal sealed class NativeBlocks : IDisposable
         }
     }
 
+    /// <summary>Lends memory of this length, with undefined content, until some work has ended.</summary>
+    public async Task UseAsync(int length, Func<Memory<byte>, Task> work)
+    {
+        var block = Rent(length);
+        try
+        {
+            await work(block.Memory[..length]);
+        }
+        finally
+        {
+            Return(block);
+        }
+    }
+
     /// <summary>Frees all unused blocks now, and used ones when they are returned.</summary>
     public void Dispose()
     {

@@ -1,6 +1,9 @@
 using System.Collections.Concurrent;
+using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
+using Tansu.Adapters.Threads;
 using Tansu.Domain;
+using Tansu.Engine.Compaction;
 using Tansu.Engine.Guards;
 using Tansu.Engine.Reading;
 using Tansu.Engine.Restoring;
@@ -19,6 +22,15 @@ namespace Tansu.Engine.Checking;
 public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, StorePatience patience)
 {
     private const int ParallelReads = 16;
+
+    /// <summary>Neighboring chunks are read together up to this length, since each read may be a request.</summary>
+    private const int PortionBytes = 1024 * 1024;
+
+    /// <summary>A portion may span many small entries, of which this many are read at a time.</summary>
+    private const int ParallelReadsInPortion = 4;
+
+    /// <summary>The chunks of index pages are sorted in groups of this many, which limits their memory.</summary>
+    private const int MaxPagedChunks = 16 * 1024;
 
     /// <summary>
     /// A log counts as refused after this many tries. A broker may be changing the files of a directory.
@@ -289,17 +301,15 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         }
 
         // A second look reads only the suspected pages, and the branches that may lead to them.
-        async IAsyncEnumerable<(IndexPage? Page, Chunk Chunk)> ListAsync(TopicPartition? key, IEnumerable<IndexPage> some)
+        async IAsyncEnumerable<PartitionChunks> ListAsync(TopicPartition? key, IEnumerable<IndexPage> some)
         {
             foreach (var page in some)
             {
                 if (page.Depth == 0 && pages?.Contains(page) != false)
                 {
-                    foreach (var chunk in await ReadAsync<Chunk>(
-                        key, page, async () => await reader.Index.ListAsync(page, cancellationToken)))
-                    {
-                        yield return (page, chunk);
-                    }
+                    var listed = await ReadAsync<Chunk>(
+                        key, page, async () => await reader.Index.ListAsync(page, cancellationToken));
+                    yield return new(key.GetValueOrDefault(), page, listed as ChunkList ?? ChunkList.Empty);
                 }
                 else if (page.Depth > 0 && (key is null || suspects?.Exists(found => found.Key.Equals(key)) != false))
                 {
@@ -315,19 +325,33 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             }
         }
 
-        async IAsyncEnumerable<(TopicPartition Key, IndexPage? Page, Chunk Chunk)> AllAsync()
+        Func<Chunk, bool> IsWantedIn(Partition partition) =>
+            chunk => chunk.LastOffset >= partition.LogStartOffset && chunks?.Contains(chunk) != false;
+
+        // Entries come first, since a running broker deletes them soon after it has merged their records.
+        async IAsyncEnumerable<List<ListedChunk>> AllAsync()
         {
+            var listed = new List<ListedChunk>();
             foreach (var (key, partition) in state.Partitions)
             {
-                var own = partition.Chunks.Select(static chunk => ((IndexPage?)null, chunk)).ToAsyncEnumerable();
-                await foreach (var (page, chunk) in ListAsync(key, partition.Pages).Concat(own))
+                new PartitionChunks(key, null, partition.Chunks).AddTo(listed, IsWantedIn(partition));
+            }
+
+            foreach (var (key, partition) in state.Partitions)
+            {
+                await foreach (var ofPage in ListAsync(key, partition.Pages))
                 {
-                    if (chunk.LastOffset >= partition.LogStartOffset && chunks?.Contains(chunk) != false)
+                    if (listed.Count >= MaxPagedChunks)
                     {
-                        yield return (key, page, chunk);
+                        yield return listed;
+                        listed = [];
                     }
+
+                    ofPage.AddTo(listed, IsWantedIn(partition));
                 }
             }
+
+            yield return listed;
         }
 
         var parallel = new ParallelOptions
@@ -335,17 +359,26 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             MaxDegreeOfParallelism = ParallelReads,
             CancellationToken = cancellationToken,
         };
-        await Parallel.ForEachAsync(AllAsync(), parallel, async (item, token) =>
+        using var blocks = new NativeBlocks();
+        var portions = AllAsync().SelectMany(static listed => StoreOrder.Portions(listed, PortionBytes));
+        await Parallel.ForEachAsync(portions, parallel, async (portion, token) =>
         {
-            if (await CheckChunkAsync(name, reader, item.Key, item.Chunk, token) is { } finding)
+            if (portion.Length == 1 || !await AreIntactAsync(reader, portion, blocks, token))
             {
-                note(finding with { Page = item.Page });
+                await Lanes.ForEachAsync(portion, ParallelReads, async one =>
+                {
+                    if (await CheckChunkAsync(name, reader, one.List.Key, one.Chunk, token) is { } finding)
+                    {
+                        note(finding with { Page = one.List.Page });
+                    }
+                });
             }
 
             if (suspects is null)
             {
-                Interlocked.Add(ref _checkedBytes, item.Chunk.Length);
-                var read = Interlocked.Add(ref done, item.Chunk.Length);
+                var bytes = portion.Sum(static one => (long)one.Length);
+                Interlocked.Add(ref _checkedBytes, bytes);
+                var read = Interlocked.Add(ref done, bytes);
                 OnProgress?.Invoke(name, read, total);
             }
         });
@@ -365,6 +398,27 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                     Repair = $"Rebuild the reference counts in {part.ObjectName}; no record is lost.",
                 });
             }
+        }
+    }
+
+    /// <summary>Verifies chunks with few reads. After a failure, separate reads find the cause.</summary>
+    private static async Task<bool> AreIntactAsync(
+        RecordsReader reader, ListedChunk[] portion, NativeBlocks blocks, CancellationToken cancellationToken)
+    {
+        using var memory = new ScratchMemory(blocks);
+        var loader = new ChunkLoader(reader.Log, reader.Blobs, reader, blocks, ParallelReadsInPortion, PortionBytes)
+        {
+            LargeReads = 1,
+        };
+        try
+        {
+            var chunks = Array.ConvertAll(portion, static one => one.Chunk);
+            var loaded = await loader.LoadAsync(chunks, memory, cancellationToken);
+            return Array.TrueForAll(loaded, static one => one.Damage is null);
+        }
+        catch (Exception failure) when (failure is StoreRefusedException || Salvage.IsLoss(failure))
+        {
+            return false;
         }
     }
 

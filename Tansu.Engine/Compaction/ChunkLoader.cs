@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
@@ -58,12 +59,12 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
         memory?.Expect(chunks.Sum(static chunk => (long)chunk.Length));
         for (var index = 0; index < loaded.Length; index++)
         {
-            var length = chunks[index].Length;
-            var bytes = memory?.Take(length) ?? Heap.Allocate(length);
+            var chunk = chunks[index];
+            var bytes = memory?.Take(chunk.Length) ?? Heap.Allocate(chunk.Length);
 
             // Check cached chunks too: the new segment will be their only copy. The store may have an intact one.
-            var isCached = reader.TryCopy(chunks[index], bytes.Span, out var isRecent)
-                && ChunkCheck.Prepare(chunks[index], bytes.Span) is null;
+            var isCached = reader.TryCopy(chunk, bytes.Span, out var isRecent)
+                && ChunkCheck.Prepare(chunk, bytes.Span) is null;
             loaded[index] = new LoadedChunk(bytes, isCached && isRecent);
             if (!isCached)
             {
@@ -71,7 +72,7 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
             }
         }
 
-        missing.Sort((left, right) => Compare(chunks[left], chunks[right]));
+        StoreOrder.Sort(CollectionsMarshal.AsSpan(missing), index => chunks[index]);
         List<int> large = [.. missing];
         await ReadSmallAsync(chunks, large, loaded, cancellationToken);
         await ReadAsync(chunks, large, loaded, cancellationToken);
@@ -178,18 +179,6 @@ internal sealed class ChunkLoader(IEventLog log, IBlobStore blobs, RecordsReader
         {
             throw new RecordFormatException(damage);
         }
-    }
-
-    private static int Compare(Chunk left, Chunk right)
-    {
-        var byName = string.CompareOrdinal(left.Source.ObjectName, right.Source.ObjectName);
-        if (byName != 0)
-        {
-            return byName;
-        }
-
-        var byEntry = EntryNumber(left).CompareTo(EntryNumber(right));
-        return byEntry != 0 ? byEntry : left.Position.CompareTo(right.Position);
     }
 
     private static long EntryNumber(Chunk chunk) => chunk.Source.IsInlineEntry ? chunk.Source.entryNumber : 0;

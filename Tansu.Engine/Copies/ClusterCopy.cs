@@ -252,12 +252,14 @@ public sealed class ClusterCopy : IAsyncDisposable
     {
         var (log, reader) = await OpenShardAsync(index, cancellationToken);
         var copier = new ObjectCopier(reader, state, _source.Blobs, target.Store.Blobs, _request);
-        await copier.CopyAsync(await target.FindProvenUntilAsync(index, cancellationToken), cancellationToken);
         if (_request.Checker is not { } checker)
         {
+            await copier.CopyAsync(await target.FindProvenUntilAsync(index, cancellationToken), cancellationToken);
             return copier.Surplus;
         }
 
+        // The check reads all objects, so the copier reads those of the target only after a finding.
+        await copier.CopyAsync(provenUntilMs: long.MaxValue, cancellationToken);
         var ofTarget = new RecordsReader(index, log, target.Store.Blobs, new RecordCache(0), 0);
         if (await checker.CheckRecordsAsync(state, ofTarget, cancellationToken) is not null)
         {

@@ -22,6 +22,9 @@ internal sealed class ClusterMoment
     /// </summary>
     private long? _backupEntry;
 
+    /// <summary>The shards as the plan has read them, from which a later read continues.</summary>
+    private Published<ShardState>[] _latest = [];
+
     private ClusterMoment(SourceStore source)
     {
         _source = source;
@@ -94,7 +97,7 @@ internal sealed class ClusterMoment
     }
 
     private Task<Published<CatalogState>> ReadLatestCatalogAsync(CancellationToken cancellationToken) =>
-        ReadLatestAsync(StoredLog.CatalogName, () => Past.CatalogAsync(cancellationToken), cancellationToken);
+        ReadLatestAsync(StoredLog.CatalogName, () => Past.CatalogAsync(cancellationToken), null, cancellationToken);
 
     private async Task ReadAsync(CopyRequest request, CancellationToken cancellationToken)
     {
@@ -131,8 +134,9 @@ internal sealed class ClusterMoment
         var latest = await ReadLatestShardsAsync(
             Domain.Catalog.shardCount(Past.Settings, LatestCatalog), cancellationToken);
         var schemas = LatestCatalog.HasSchemaLog
-            ? await ReadLatestAsync(SchemaLog.Name, () => Past.SchemasAsync(cancellationToken), cancellationToken)
+            ? await ReadLatestAsync(SchemaLog.Name, () => Past.SchemasAsync(cancellationToken), null, cancellationToken)
             : null;
+        _latest = latest;
         LatestShards = Array.ConvertAll(latest, static one => one.State);
         LogEnds[StoredLog.CatalogName] = (catalog.EntryNumber, catalog.TimeMs);
         LogEnds[SchemaLog.Name] = (schemas?.EntryNumber ?? 0, schemas?.TimeMs ?? 0);
@@ -217,14 +221,20 @@ internal sealed class ClusterMoment
         await Past.ForEachShardAsync(
             count,
             async index => latest[index] = await ReadLatestAsync(
-                ClusterShard.LogName(index), () => Past.ShardAsync(index, cancellationToken), cancellationToken),
+                ClusterShard.LogName(index),
+                () => Past.ShardAsync(index, cancellationToken),
+                _latest.ElementAtOrDefault(index),
+                cancellationToken),
             cancellationToken);
         return latest;
     }
 
     /// <summary>Reads a log to its end. A log that brokers would refuse must not replace a whole backup.</summary>
     private async Task<Published<TState>> ReadLatestAsync<TState, TEvent>(
-        string name, Func<Task<PastLog<TState, TEvent>>> openAsync, CancellationToken cancellationToken)
+        string name,
+        Func<Task<PastLog<TState, TEvent>>> openAsync,
+        Published<TState>? known,
+        CancellationToken cancellationToken)
         where TState : class
     {
         var mark = _source.First.Marks is { } marks
@@ -232,12 +242,12 @@ internal sealed class ClusterMoment
             : null;
         var own = _source.Identity.ParentUrl.Length > 0 ? _source.First.Blobs : _source.Blobs;
         Task<string?> FindUseAsync() => LogGuard.FindObjectAsync(own, name, cancellationToken);
-        for (var tries = 1; ; tries++)
+        for (var tries = known is null ? 1 : 0; ; tries++)
         {
             try
             {
                 var past = await openAsync();
-                var latest = await past.ReadAsync(long.MaxValue, null, 0, cancellationToken);
+                var latest = await past.ReadAsync(long.MaxValue, tries == 0 ? known : null, 0, cancellationToken);
                 await LogGuard.RequireWholeAsync(past.Log, latest.EntryNumber, mark, FindUseAsync, cancellationToken);
                 return latest;
             }

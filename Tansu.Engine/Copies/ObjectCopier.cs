@@ -102,6 +102,7 @@ internal sealed class ObjectCopier(
     {
         var pieces = await ObjectPiece.FindAsync(
             reader, state, portion.Select(static one => one.Name), request.ParallelCopies, token);
+        using var reused = new NativeBlocks();
         await Lanes.ForEachAsync(portion, request.ParallelCopies, async one =>
         {
             var length = checked((int)Math.Max(1, Math.Max(one.InSource, one.InTarget)));
@@ -121,10 +122,11 @@ internal sealed class ObjectCopier(
             await request.Memory.HoldAsync(length, token);
             try
             {
-                using var block = new NativeBlock(length);
-                await (one.InTarget == Missing
-                    ? CopyOneAsync(one, pieces[one.Name], block.Memory, token)
-                    : MendAsync(one, pieces[one.Name], block.Memory, token));
+                // Fresh pages cost more than the copy, but work that shares the memory needs it back at once.
+                using var own = Share is null ? null : new NativeBlocks();
+                await (own ?? reused).UseAsync(length, memory => one.InTarget == Missing
+                    ? CopyOneAsync(one, pieces[one.Name], memory, token)
+                    : MendAsync(one, pieces[one.Name], memory, token));
             }
             catch (Exception failure) when (failure is RestoreException or BlobMissingException)
             {

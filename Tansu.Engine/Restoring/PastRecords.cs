@@ -38,30 +38,30 @@ internal sealed class PastRecords(IEventLog log, RecordsReader reader, IBlobStor
         var state = past.State;
         using var blocks = new NativeBlocks();
         var loader = new ChunkLoader(log, target, reader, blocks, ParallelReads, SegmentBytes);
-        var (portion, bytes) = (new List<(TopicPartition Key, Chunk Chunk)>(), 0L);
-        var all = InEntries(state).OrderBy(static one => (one.Chunk.Source.entryNumber, one.Chunk.BaseOffset));
-        foreach (var one in all)
+        var writer = new SegmentWriter(target, names, CompactionLimits.Default);
+        var inEntries = new List<ListedChunk>();
+        foreach (var (key, partition) in state.Partitions)
         {
-            portion.Add(one);
-            if ((bytes += one.Chunk.Length) >= SegmentBytes)
-            {
-                await MoveAsync();
-            }
+            new PartitionChunks(key, null, partition.Chunks).AddTo(inEntries, static one => one.Source.IsInlineEntry);
         }
 
-        await MoveAsync();
+        foreach (var portion in StoreOrder.Portions(inEntries, SegmentBytes))
+        {
+            await MoveAsync(portion);
+        }
+
         Invariant.Require(
             !Invariant.IsChecked || !InEntries(state).Any(), "a detached state needs no entry of its log");
         return await EndTransactionsAsync(state, ends, names.Next().Name, past.TimeMs, cancellationToken);
 
-        async Task MoveAsync()
+        async Task MoveAsync(ListedChunk[] portion)
         {
-            var chunks = portion.ConvertAll(static one => one.Chunk);
-            var loaded = await loader.LoadAsync(chunks, memory: null, cancellationToken);
-            var writer = new SegmentWriter(target, names, CompactionLimits.Default);
-            foreach (var run in Runs(portion))
+            var chunks = Array.ConvertAll(portion, static one => one.Chunk);
+            using var memory = new ScratchMemory(blocks);
+            var loaded = await loader.LoadAsync(chunks, memory, cancellationToken);
+            foreach (var run in Runs(portion, chunks))
             {
-                var key = portion[run[0]].Key;
+                var key = portion[run[0]].List.Key;
                 var startOffset = Shard.partition(key, state).LogStartOffset;
                 writer.Begin(run.Sum(index => (long)chunks[index].Length));
                 foreach (var index in run)
@@ -80,9 +80,7 @@ internal sealed class PastRecords(IEventLog log, RecordsReader reader, IBlobStor
                 await writer.PutAsync(cancellationToken);
             }
 
-            OnMoved?.Invoke(bytes);
-            portion.Clear();
-            bytes = 0;
+            OnMoved?.Invoke(portion.Sum(static one => (long)one.Length));
         }
     }
 
@@ -92,14 +90,14 @@ internal sealed class PastRecords(IEventLog log, RecordsReader reader, IBlobStor
         .Where(static one => one.Chunk.Source.IsInlineEntry);
 
     /// <summary>Groups the positions of chunks that follow one another in a partition.</summary>
-    private static IEnumerable<List<int>> Runs(List<(TopicPartition Key, Chunk Chunk)> portion)
+    private static IEnumerable<List<int>> Runs(ListedChunk[] portion, Chunk[] chunks)
     {
-        foreach (var ofPartition in Enumerable.Range(0, portion.Count).GroupBy(index => portion[index].Key))
+        foreach (var ofPartition in Enumerable.Range(0, portion.Length).GroupBy(index => portion[index].List))
         {
             var run = new List<int>();
-            foreach (var index in ofPartition)
+            foreach (var index in ofPartition.OrderBy(index => portion[index].Index))
             {
-                if (run.Count > 0 && portion[run[^1]].Chunk.LastOffset + 1 != portion[index].Chunk.BaseOffset)
+                if (run.Count > 0 && chunks[run[^1]].LastOffset + 1 != chunks[index].BaseOffset)
                 {
                     yield return run;
                     run = [];

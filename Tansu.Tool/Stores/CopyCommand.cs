@@ -17,6 +17,9 @@ namespace Tansu.Tool.Stores;
 /// <summary>Runs `tansu restore` and `tansu fork`: shows the plan, makes the copy, and checks a restore.</summary>
 internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
 {
+    /// <summary>A directory writes this many objects at a time, so more would only wait in memory.</summary>
+    private const int ParallelLocalCopies = 4;
+
     private readonly Lock _gate = new();
     private readonly Stopwatch _copying = new();
     private double _toldAtSeconds;
@@ -91,7 +94,7 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
         {
             OnProgress = CheckCommand.Progress(output),
         };
-        return new CopyRequest(task.SourceUrl, task.CopyUrl)
+        var request = new CopyRequest(task.SourceUrl, task.CopyUrl)
         {
             FromDataUrl = task.SourceDataUrl,
             MomentMs = task.CopiedTime is PastTime.TimeAgo { milliseconds: 0 } ? null : task.CopiedTime.MomentMs(clock),
@@ -104,6 +107,8 @@ internal sealed class CopyCommand(ClusterCopyTask task, CommandOutput output)
             OnCopied = CountCopied,
             OnNotice = output.Notice,
         };
+        var isLocal = remote is null && StoreUrl.DirectoryOf(task.CopyUrl) is not null;
+        return isLocal ? request with { ParallelCopies = ParallelLocalCopies } : request;
     }
 
     private async Task CopyAsync(ClusterCopy copy, Func<Task<bool>> agreesAsync, CancellationToken stop)

@@ -6,6 +6,7 @@ open Expecto
 let tests =
     testList "damage" [
         Chunks.tests
+        Requests.tests
         Salvaging.tests
         Missing.tests
         Everywhere.tests
