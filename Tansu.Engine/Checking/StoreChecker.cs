@@ -26,6 +26,9 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
     /// <summary>Neighboring chunks are read together up to this length, since each read may be a request.</summary>
     private const int PortionBytes = 1024 * 1024;
 
+    /// <summary>More chunks would need large arrays, which cause full garbage collections.</summary>
+    private const int PortionChunks = 1024;
+
     /// <summary>A portion may span many small entries, of which this many are read at a time.</summary>
     private const int ParallelReadsInPortion = 4;
 
@@ -331,7 +334,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
         // Entries come first, since a running broker deletes them soon after it has merged their records.
         async IAsyncEnumerable<List<ListedChunk>> AllAsync()
         {
-            var listed = new List<ListedChunk>();
+            var listed = new List<ListedChunk>(state.Partitions.Sum(static item => item.Value.Chunks.Count));
             foreach (var (key, partition) in state.Partitions)
             {
                 new PartitionChunks(key, null, partition.Chunks).AddTo(listed, IsWantedIn(partition));
@@ -360,7 +363,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
             CancellationToken = cancellationToken,
         };
         using var blocks = new NativeBlocks();
-        var portions = AllAsync().SelectMany(static listed => StoreOrder.Portions(listed, PortionBytes));
+        var portions = AllAsync().SelectMany(static listed => StoreOrder.Portions(listed, PortionBytes, PortionChunks));
         await Parallel.ForEachAsync(portions, parallel, async (portion, token) =>
         {
             if (portion.Length == 1 || !await AreIntactAsync(reader, portion, blocks, token))

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Runtime.InteropServices;
+using Tansu.Adapters.Memory;
 using Tansu.Adapters.Stores;
 using Tansu.Adapters.Threads;
 using Tansu.Codec;
@@ -65,7 +66,7 @@ internal sealed class SegmentWriter(IBlobStore blobs, SegmentNames names, Compac
     public void Add(ReadOnlyMemory<byte> batch, in RecordBatchHeader header)
     {
         Place(batch.Length, header);
-        _slices.Add(batch);
+        AddSlice(batch);
     }
 
     /// <summary>Adds whole batches as one slice, since a slice takes more memory than a small batch.</summary>
@@ -91,7 +92,24 @@ internal sealed class SegmentWriter(IBlobStore blobs, SegmentNames names, Compac
 
         if (skipped < batches.Length)
         {
-            _slices.Add(batches[skipped..]);
+            AddSlice(batches[skipped..]);
+        }
+    }
+
+    /// <summary>Extends the last slice if the bytes follow it in memory, as small chunks of one load do.</summary>
+    private void AddSlice(ReadOnlyMemory<byte> bytes)
+    {
+        if (_slices.Count > _runSlice
+            && MemoryMarshal.TryGetMemoryManager(_slices[^1], out NativeBlock? block, out var start, out var length)
+            && MemoryMarshal.TryGetMemoryManager(bytes, out NativeBlock? nextBlock, out var nextStart, out _)
+            && block == nextBlock
+            && nextStart == start + length)
+        {
+            _slices[^1] = block.Memory.Slice(start, length + bytes.Length);
+        }
+        else
+        {
+            _slices.Add(bytes);
         }
     }
 

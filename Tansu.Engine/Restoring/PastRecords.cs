@@ -39,15 +39,15 @@ internal sealed class PastRecords(IEventLog log, RecordsReader reader, IBlobStor
         using var blocks = new NativeBlocks();
         var loader = new ChunkLoader(log, target, reader, blocks, ParallelReads, SegmentBytes);
         var writer = new SegmentWriter(target, names, CompactionLimits.Default);
-        var inEntries = new List<ListedChunk>();
+        var inEntries = new List<ListedChunk>(state.Partitions.Sum(static item => item.Value.Chunks.Count));
         foreach (var (key, partition) in state.Partitions)
         {
             new PartitionChunks(key, null, partition.Chunks).AddTo(inEntries, static one => one.Source.IsInlineEntry);
         }
 
-        foreach (var portion in StoreOrder.Portions(inEntries, SegmentBytes))
+        foreach (var portion in StoreOrder.Portions(inEntries, SegmentBytes, maxCount: int.MaxValue))
         {
-            await MoveAsync(portion);
+            await MoveAsync(ByPartition(portion));
         }
 
         Invariant.Require(
@@ -59,19 +59,19 @@ internal sealed class PastRecords(IEventLog log, RecordsReader reader, IBlobStor
             var chunks = Array.ConvertAll(portion, static one => one.Chunk);
             using var memory = new ScratchMemory(blocks);
             var loaded = await loader.LoadAsync(chunks, memory, cancellationToken);
-            foreach (var run in Runs(portion, chunks))
+            foreach (var (first, end) in Runs(portion, chunks))
             {
-                var key = portion[run[0]].List.Key;
+                var key = portion[first].List.Key;
                 var startOffset = Shard.partition(key, state).LogStartOffset;
-                writer.Begin(run.Sum(index => (long)chunks[index].Length));
-                foreach (var index in run)
+                writer.Begin(new ArraySegment<ListedChunk>(portion, first, end - first).Sum(static one => one.Length));
+                for (var index = first; index < end; index++)
                 {
                     ChunkLoader.Check(loaded[index]);
                     writer.AddAll(loaded[index].Bytes, startOffset);
                 }
 
                 var replaced = new ChunksReplaced(
-                    key, chunks[run[0]].BaseOffset, chunks[run[^1]].LastOffset, [], writer.End(), [], 0, 0);
+                    key, chunks[first].BaseOffset, chunks[end - 1].LastOffset, [], writer.End(), [], 0, 0);
                 state = Shard.evolve(state, ShardEvent.NewChunksReplaced(replaced), new EntryContext(0, past.TimeMs));
             }
 
@@ -89,24 +89,23 @@ internal sealed class PastRecords(IEventLog log, RecordsReader reader, IBlobStor
         .SelectMany(static item => item.Value.Chunks, static (item, chunk) => (item.Key, Chunk: chunk))
         .Where(static one => one.Chunk.Source.IsInlineEntry);
 
-    /// <summary>Groups the positions of chunks that follow one another in a partition.</summary>
-    private static IEnumerable<List<int>> Runs(ListedChunk[] portion, Chunk[] chunks)
+    /// <summary>Orders chunks as a segment has them, so that they lie side by side in memory too.</summary>
+    private static ListedChunk[] ByPartition(ListedChunk[] portion) =>
+        [.. portion.GroupBy(static one => one.List).SelectMany(static some => some.OrderBy(static one => one.Index))];
+
+    /// <summary>Finds the ranges of chunks that follow one another in a partition.</summary>
+    private static IEnumerable<(int First, int End)> Runs(ListedChunk[] portion, Chunk[] chunks)
     {
-        foreach (var ofPartition in Enumerable.Range(0, portion.Length).GroupBy(index => portion[index].List))
+        var first = 0;
+        for (var end = 1; end <= portion.Length; end++)
         {
-            var run = new List<int>();
-            foreach (var index in ofPartition.OrderBy(index => portion[index].Index))
+            if (end == portion.Length
+                || portion[end].List != portion[first].List
+                || chunks[end].BaseOffset != chunks[end - 1].LastOffset + 1)
             {
-                if (run.Count > 0 && chunks[run[^1]].LastOffset + 1 != chunks[index].BaseOffset)
-                {
-                    yield return run;
-                    run = [];
-                }
-
-                run.Add(index);
+                yield return (first, end);
+                first = end;
             }
-
-            yield return run;
         }
     }
 

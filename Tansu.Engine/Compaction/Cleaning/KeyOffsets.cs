@@ -42,6 +42,9 @@ public sealed class KeyOffsets
     /// </summary>
     private const int FirstSlots = 64 * 1024;
 
+    /// <summary>A search in a well-filled map often continues in the next cache line, about this far on.</summary>
+    private const int SlotsPerCacheLine = 3;
+
     private readonly Memory<byte> _memory;
     private readonly UInt128 _secret = MemoryMarshal.Read<UInt128>(RandomNumberGenerator.GetBytes(128 / 8));
 
@@ -142,13 +145,14 @@ public sealed class KeyOffsets
 
     /// <summary>
     /// Brings the slots at which the keys' searches begin into the CPU's cache. No read here depends on another, so the
-    /// CPU waits for all of them at once.
+    /// CPU waits for all of them at once. The offsets get meaningless values, which keep the reads from being removed.
     /// </summary>
     private static void ReadFirstSlots(Span<Slot> slots, ReadOnlySpan<KeyHash> keys, Span<long> offsets)
     {
         for (var index = 0; index < keys.Length; index++)
         {
-            offsets[index] = slots[FirstIndexOf(slots, keys[index])].Offset;
+            var first = FirstIndexOf(slots, keys[index]);
+            offsets[index] = slots[first].Offset | slots[Math.Min(first + SlotsPerCacheLine, slots.Length - 1)].Offset;
         }
     }
 

@@ -69,14 +69,14 @@ internal static class StoreOrder
         keys.AsSpan().Sort(items);
     }
 
-    /// <summary>Sorts chunks, and splits them into portions of at most some bytes, or of one larger chunk.</summary>
-    public static IEnumerable<ListedChunk[]> Portions(List<ListedChunk> chunks, int maxBytes)
+    /// <summary>Sorts chunks, and splits them into portions within the limits, or of one larger chunk.</summary>
+    public static IEnumerable<ListedChunk[]> Portions(List<ListedChunk> chunks, int maxBytes, int maxCount)
     {
         Sort(CollectionsMarshal.AsSpan(chunks), static one => one.Chunk);
         for (var first = 0; first < chunks.Count;)
         {
             var (end, bytes) = (first + 1, (long)chunks[first].Length);
-            while (end < chunks.Count && bytes + chunks[end].Length <= maxBytes)
+            while (end < chunks.Count && end - first < maxCount && bytes + chunks[end].Length <= maxBytes)
             {
                 bytes += chunks[end++].Length;
             }

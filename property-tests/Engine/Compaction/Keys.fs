@@ -121,7 +121,10 @@ let tests =
 
         test "a batch with more keys than are looked up at once keeps the newest record of each" {
             let count = 3 * KeyOffsets.KeysAtOnce + 5
-            let batch = at100 [ for index in 0 .. 2 * count - 1 -> value $"{index % count}" "v" ]
+
+            let batch =
+                at100 [ for index in 0 .. 2 * count - 1 -> value $"{index % count}" "v" ]
+
             let map, indexedTo = largeMap (), ref 0L
             Expect.isTrue (BatchCleaner.Index(memory batch, map, rule t0, indexedTo)) "room"
             let newest = [ for index in count .. 2 * count - 1 -> 100L + int64 index ]

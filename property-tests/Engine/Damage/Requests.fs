@@ -18,15 +18,24 @@ let private check (change: int -> int -> byte[] -> byte[]) =
     task {
         let! one = openWith options 0L (MemorySpace())
         let batch = recordBatch 1 100
-        let batches = Array.init partitions (fun number -> batchToAppend (partition number) 1 batch)
+
+        let batches =
+            Array.init partitions (fun number -> batchToAppend (partition number) 1 batch)
 
         for entry in 0 .. entries - 1 do
-            let stored = Array.init partitions (fun number -> ReadOnlyMemory(change entry number batch))
-            let! _ = one.replica.SubmitAsync(AppendBatches batches, Payload(stored, Array.init partitions id), patience)
+            let stored =
+                Array.init partitions (fun number -> ReadOnlyMemory(change entry number batch))
+
+            let! _ =
+                one.replica.SubmitAsync(AppendBatches batches, Payload(stored, Array.init partitions id), patience)
+
             ()
 
         let checker = StoreChecker(null, StorePatience.None)
-        let! finding = checker.CheckRecordsAsync(one.replica.Current.State, one.reader, CancellationToken.None)
+
+        let! finding =
+            checker.CheckRecordsAsync(one.replica.Current.State, one.reader, CancellationToken.None)
+
         return Option.ofObj finding, one.log.PayloadReads, checker.CheckedBytes / int64 batch.Length
     }
 
@@ -43,9 +52,15 @@ let tests =
                 for place in [ 0, 0; 7, 23; entries - 1, partitions - 1 ] do
                     let! finding, _, _ =
                         check (fun entry number batch ->
-                            if (entry, number) = place then Chunks.flipped 800 batch else batch)
+                            if (entry, number) = place then
+                                Chunks.flipped 800 batch
+                            else
+                                batch)
 
-                    let named = finding |> Option.map (fun one -> int one.Chunk.Value.BaseOffset, one.Key.Partition)
+                    let named =
+                        finding
+                        |> Option.map (fun one -> int one.Chunk.Value.BaseOffset, one.Key.Partition)
+
                     Expect.equal named (Some place) "the offset and the partition"
             })
     ]

@@ -408,7 +408,9 @@ let private counted =
         task {
             let! one = openMember (MemorySpace())
             let batches = Array.init 4 (fun _ -> recordBatch 3 10)
-            let command = AppendBatches [| for batch in batches -> batchToAppend (partition 0) 3 batch |]
+
+            let command =
+                AppendBatches [| for batch in batches -> batchToAppend (partition 0) 3 batch |]
 
             for _ in 1..2 do
                 let payload = Payload(Array.map ReadOnlyMemory batches, Array.create 4 0)

@@ -236,7 +236,10 @@ let tests =
                     ] do
                     let batch = ReadOnlyMemory(batchAt CompressionCodec.None nowMs 1 bytes)
                     let recordsBytes = int64 (batch.Length - RecordBatchHeader.Length)
-                    let one = Recompression(batch, CompressionSetting(codec, level), recordsBytes, 1_048_588)
+
+                    let one =
+                        Recompression(batch, CompressionSetting(codec, level), recordsBytes, 1_048_588)
+
                     let messages = Tansu.Broker.Requests.MessageBudget(32L <<< 20, 4L <<< 20)
 
                     // This scheduler runs one task at a time, so work that yields cannot end before the check.
