@@ -23,7 +23,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
 {
     private const int ParallelReads = 16;
 
-    /// <summary>Neighboring chunks are read together up to this length, since each read may be a request.</summary>
+    /// <summary>Neighbouring chunks are read together up to this length, since each read may be a request.</summary>
     private const int PortionBytes = 1024 * 1024;
 
     /// <summary>More chunks would need large arrays, which cause full garbage collections.</summary>
@@ -312,7 +312,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
                 {
                     var listed = await ReadAsync<Chunk>(
                         key, page, async () => await reader.Index.ListAsync(page, cancellationToken));
-                    yield return new(key.GetValueOrDefault(), page, listed as ChunkList ?? ChunkList.Empty);
+                    yield return new(key.GetValueOrDefault(), page, ChunkList.CreateRange(listed));
                 }
                 else if (page.Depth > 0 && (key is null || suspects?.Exists(found => found.Key.Equals(key)) != false))
                 {

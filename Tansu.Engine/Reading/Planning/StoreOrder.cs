@@ -35,7 +35,7 @@ internal readonly record struct ListedChunk(PartitionChunks List, int Index, int
     public Chunk Chunk => List.Chunks[Index];
 }
 
-/// <summary>Orders chunks as they lie in the store, so that neighbors can be read with one request.</summary>
+/// <summary>Orders chunks as they lie in the store, so that neighbours can be read with one request.</summary>
 internal static class StoreOrder
 {
     /// <summary>Sorts items by their chunks' entries or objects, and then by their positions.</summary>

@@ -47,7 +47,7 @@ let tests =
                 Expect.equal found (None, entries, int64 (entries * partitions)) "findings, reads and batches"
             })
 
-        testCaseTask "a corrupt chunk is named among its intact neighbors" (fun () ->
+        testCaseTask "a corrupt chunk is named among its intact neighbours" (fun () ->
             task {
                 for place in [ 0, 0; 7, 23; entries - 1, partitions - 1 ] do
                     let! finding, _, _ =

@@ -242,7 +242,7 @@ let tests =
 
                     let messages = Tansu.Broker.Requests.MessageBudget(32L <<< 20, 4L <<< 20)
 
-                    // This scheduler runs one task at a time, so work that yields cannot end before the check.
+                    // The scheduler runs one task at a time, so work that yields cannot end before the check.
                     let! running, isDone =
                         Task.Factory.StartNew(
                             (fun () ->
