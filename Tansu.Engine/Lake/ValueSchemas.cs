@@ -159,7 +159,7 @@ internal sealed class ValueSchemas
 
         if (choice.Doubt is { } doubt)
         {
-            return (record, $"The value is ambiguous: {doubt}.");
+            return (record, $"{RowProblems.AmbiguousValue}{doubt}.");
         }
 
         misfit ??= choice.Problem;

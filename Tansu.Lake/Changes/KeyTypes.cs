@@ -22,11 +22,14 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
     /// <summary>The marks of tables that name types, of changed fields, and of keys that may have collided.</summary>
     private const string ApartMark = Prefix + "apart", ChangedMark = Prefix + "changed", MixedMark = Prefix + "mixed";
 
-    /// <summary>The marks with hashes of the plain type's name, and of the names of the key subject's type.</summary>
-    private const string PlainMark = Prefix + "plain", OwnMark = Prefix + "own", SimpleMark = Prefix + "own-simple";
+    /// <summary>The marks with hashes of the plain type's name, and of the first name of the key subject's type.</summary>
+    private const string PlainMark = Prefix + "plain", OwnMark = Prefix + "own";
 
-    /// <summary>Limits the metadata that a producer can add. Each type has two marks.</summary>
-    private const int MaxMarks = 70;
+    /// <summary>The marks of a field of a type's first version: no key has had a value in it, or some key has.</summary>
+    private const long Unused = 1, Used = 2;
+
+    /// <summary>Limits the metadata that a producer can add. A type has two marks, and one for each field.</summary>
+    private const int MaxMarks = 150;
 
     /// <summary>The marks after this commit. An empty table starts over, as it has no rows to miss.</summary>
     private readonly Dictionary<string, long> _marks = (log?.Marks ?? [])
@@ -37,6 +40,9 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
 
     /// <summary>The last key's shape, whether it has its type's first fields, and a hash of its type.</summary>
     private (KeyShape? Shape, bool IsAsFirst, long Type) _last;
+
+    /// <summary>The names in the last checked key of that shape; null for none.</summary>
+    private string[]? _lastNames;
 
     /// <summary>The fields of the first key that an older table has got, which its stored keys should have.</summary>
     private HashSet<string>? _unverified;
@@ -72,13 +78,16 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
         {
             var type = TypeOf(shape, key.Framing);
             _last = (shape, IsFirst($"{Prefix}{type}.declared", shape.FieldsHash), type);
+            _lastNames = null;
             NoteType(shape, text);
         }
 
-        // A new field that is null or absent leaves the text as it was.
-        if (!_last.IsAsFirst && !IsFirst($"{Prefix}{_last.Type}.present", shape.HashOf(NamesOf(text))))
+        // Once a key has had all fields of the first version, further keys of that version show nothing new.
+        if (!(_last.IsAsFirst && _lastNames?.Length >= shape.Fields.Count) && NamesOf(text) is var names
+            && _lastNames?.SequenceEqual(names) != true)
         {
-            _marks[ChangedMark] = 1;
+            _lastNames = names;
+            CheckFields(shape, names);
         }
 
         if (shape.HasUnknownFields(key.Schema, key.Framing))
@@ -162,29 +171,50 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
         return true;
     }
 
-    /// <summary>The hash of a type's first name. A version of the key subject may rename it compatibly.</summary>
+    /// <summary>The hash of a type's first name. All versions of the key subject are one type.</summary>
     private long TypeOf(KeyShape shape, Framing key)
     {
         var type = HashOf(shape.Name);
-        if (shape.NamesType || !IsOfKeySubject(key))
+        if (shape.NamesType || !IsOfKeySubject(key) || IsFirst(OwnMark, type))
         {
             return type;
         }
 
-        IsFirst(SimpleMark, HashOf(shape.SimpleNames[0]));
-        if (IsFirst(OwnMark, type))
-        {
-            return type;
-        }
-
-        if (_marks[OwnMark] == _marks.GetValueOrDefault(PlainMark)
-            && shape.SimpleNames.Any(name => HashOf(name) == _marks.GetValueOrDefault(SimpleMark)))
+        if (_marks[OwnMark] == _marks.GetValueOrDefault(PlainMark))
         {
             return _marks[OwnMark];
         }
 
+        // The stored keys have the former name in their text.
         _marks[ChangedMark] = 1;
         return type;
+    }
+
+    /// <summary>Detects a value in a field that the first version lacks, and a version that lacks a used field.</summary>
+    /// <remarks>A key's text has no field that is null, or that is zero in Protobuf.</remarks>
+    private void CheckFields(KeyShape shape, string[] names)
+    {
+        var prefix = $"{Prefix}{_last.Type}.field.";
+        var known = shape.Fields.Concat(names).Select(MarkOf).ToHashSet();
+        if (_last.IsAsFirst)
+        {
+            foreach (var mark in known)
+            {
+                IsFirst(mark, Unused);
+            }
+        }
+        else if (names.Any(name => _marks.GetValueOrDefault(MarkOf(name)) == 0) || _marks.Any(mark =>
+            mark.Value == Used && mark.Key.StartsWith(prefix, StringComparison.Ordinal) && !known.Contains(mark.Key)))
+        {
+            _marks[ChangedMark] = 1;
+        }
+
+        foreach (var mark in names.Select(MarkOf).Where(mark => _marks.GetValueOrDefault(mark) == Unused))
+        {
+            _marks[mark] = Used;
+        }
+
+        string MarkOf(string name) => prefix + shape.HashOf([name]);
     }
 
     private void NoteType(KeyShape shape, byte[] text)

@@ -121,7 +121,8 @@ public sealed partial class RecordRows
 
     private RowEffect AddInferred(in KafkaRecord record, JsonElement row)
     {
-        using var kept = Excluded is null ? null : JsonDocument.Parse(Excluded.RemoveFrom(row));
+        using var kept =
+            Excluded is null ? null : JsonDocument.Parse(Excluded.RemoveFrom(JsonMarshal.GetRawUtf8Value(row)));
         row = kept?.RootElement ?? row;
         for (var growths = 0; ; growths++)
         {

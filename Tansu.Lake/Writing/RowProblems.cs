@@ -7,9 +7,15 @@ namespace Tansu.Lake.Writing;
 /// <summary>Reports that a table differs from its source although its commits succeed. Marks hold the facts.</summary>
 public static class RowProblems
 {
+    /// <summary>The start of the reason for a valid value with several readings, which a user must resolve.</summary>
+    public const string AmbiguousValue = "The value is ambiguous: ";
+
+    /// <summary>The mark with the number of such values.</summary>
+    internal const string AmbiguousMark = "ambiguous-values";
+
     private const string Opening = "The table is incomplete: ";
     private const string OnlyDeadMark = "dead-letters.only", DeadTimeMark = "dead-letters.ms";
-    private const string UnfitTimeMark = "unfit-rows.ms";
+    private const string UnfitTimeMark = "unfit-rows.ms", AmbiguousTimeMark = "ambiguous-values.ms";
     private const string UnfitRemedy = " Then correct or delete them at the source. If they outgrew a decimal column, "
         + "snapshot the source into a new topic and table.";
 
@@ -47,12 +53,25 @@ public static class RowProblems
         {
             change.Marks[UnfitTimeMark] = change.Time.ToUnixTimeMilliseconds();
         }
+
+        if (change.Marks.ContainsKey(AmbiguousMark))
+        {
+            change.Marks[AmbiguousTimeMark] = change.Time.ToUnixTimeMilliseconds();
+        }
     }
 
     internal static string Of(TableLog log, TableSettings settings, DateTimeOffset now)
     {
         List<string> problems =
             [.. PrimaryKeys.ProblemsOf(log), .. KeyTypes.ProblemsOf(log), .. StaleKeys.ProblemsOf(log)];
+        if (IsRecent(AmbiguousTimeMark))
+        {
+            problems.Add("unframed values became dead letters because they have several readings "
+                + $"({log.Marks.GetValueOrDefault(AmbiguousMark)} so far). Soft-delete the Avro version that they "
+                + "were not written with, or set tansu.value.schema.message for Protobuf. "
+                + "Then produce them again, or move the table's folder aside to rebuild the table.");
+        }
+
         var dead = log.Marks.GetValueOrDefault(DeadLetters.CountMark);
         var isOnlyDead = log.Status.Rows == 0 && log.Marks.GetValueOrDefault(OnlyDeadMark) != 0;
         if (dead > 0 && ((isOnlyDead && problems.Count == 0) || IsRecent(DeadTimeMark)))

@@ -36,6 +36,7 @@ public sealed class TableWriter : IDisposable
     private PartitionField[] _fields;
     private Partitioner _partitioner;
     private DeadLetters? _deadLetters;
+    private long _ambiguousValues;
     private bool _hasKeys;
     private bool _hasKeylessChanges;
     private bool _truncates;
@@ -105,7 +106,9 @@ public sealed class TableWriter : IDisposable
         }
         else if (TryAdd(record, problem) is { } reason)
         {
-            (_deadLetters ??= new(_log.Dialect, _limits)).Add(_translator.AsDeadLetter(record), reason);
+            _ambiguousValues += reason.StartsWith(RowProblems.AmbiguousValue, StringComparison.Ordinal) ? 1 : 0;
+            var letter = _translator.AsDeadLetter(record, reason);
+            (_deadLetters ??= new(_log.Dialect, _limits)).Add(letter.Record, letter.Reason);
         }
 
         return _rows.Rows.Bytes >= _limits.GroupBytes || _upserts?.Keys.IsFull == true || _changes.Deleted.IsFull
@@ -349,16 +352,21 @@ public sealed class TableWriter : IDisposable
         await _changes.Revived.StoreAsync(change, token);
         await _uploads.FinishAsync();
         await join.ApplyAsync(token);
-        if (_rows.UnfitConnectRows is > 0 and var unfit)
-        {
-            change.Marks[UnfitRows.CountMark] = _log.Marks.GetValueOrDefault(UnfitRows.CountMark) + unfit;
-        }
-
+        Count(change, UnfitRows.CountMark, _rows.UnfitConnectRows);
+        Count(change, RowProblems.AmbiguousMark, _ambiguousValues);
         if (change.Added.Count + change.Removed.Count <= _limits.Files)
         {
             _log.Rest();
         }
 
         return change;
+    }
+
+    private void Count(TableChange change, string mark, long more)
+    {
+        if (more > 0)
+        {
+            change.Marks[mark] = _log.Marks.GetValueOrDefault(mark) + more;
+        }
     }
 }

@@ -129,8 +129,18 @@ internal sealed class Translator
     }
 
     /// <summary>A record as a dead letter. Excluded fields cannot be found in its value, so it has none.</summary>
-    public KafkaRecord AsDeadLetter(in KafkaRecord record) =>
-        Rows.Excluded is null ? record : record with { Value = null };
+    public (KafkaRecord Record, string Reason) AsDeadLetter(in KafkaRecord record, string reason)
+    {
+        if (Rows.Excluded is null)
+        {
+            return (record, reason);
+        }
+
+        // A path from a JSON Schema's check has the value's own names, such as the keys of a map.
+        var start = $": {reason}".IndexOf(": $", StringComparison.Ordinal);
+        var end = reason.LastIndexOf(": ", StringComparison.Ordinal) + 2;
+        return (record with { Value = null }, start >= 0 && start < end ? reason[..start] + reason[end..] : reason);
+    }
 
     /// <summary>Refuses to begin a table with a mistyped partitioning, which Delta would keep for ever.</summary>
     /// <exception cref="LakeException">Neither the rows so far nor the newest schema have a term's column.</exception>

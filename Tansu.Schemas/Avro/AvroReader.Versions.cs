@@ -45,10 +45,22 @@ internal ref partial struct AvroReader
         for (var index = 0; agrees && index < newer.Length; index++)
         {
             var (one, other) = (newer[index], older[index]);
-            agrees = (one.Name == other.Name || one.Aliases.Contains(other.Name)) && Agree(one.Type, other.Type);
+            agrees = TrySkipNull(one.Type, other.Type)
+                || ((one.Name == other.Name || one.Aliases.Contains(other.Name)) && Agree(one.Type, other.Type));
         }
 
         return agrees;
+    }
+
+    /// <summary>Reads a value that is null by both types. Its field is then absent, whatever its name.</summary>
+    private bool TrySkipNull(AvroType newer, AvroType older)
+    {
+        var start = _rest;
+        var isNull = (newer.Kind, older.Kind) is (AvroKind.Union, AvroKind.Union)
+            && Index(newer, newer.Parts.Length, out var branch)
+            && (newer.Parts[branch].Kind, older.Parts[branch].Kind) is (AvroKind.Null, AvroKind.Null);
+        _rest = isNull ? _rest : start;
+        return isNull;
     }
 
     private bool ItemsAgree(AvroType newer, AvroType older)

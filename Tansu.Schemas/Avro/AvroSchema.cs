@@ -58,9 +58,6 @@ internal sealed class AvroSchema : Schema
 
     public override long HeapBytes { get; }
 
-    /// <summary>The former full names of the type at the top.</summary>
-    public string[] Aliases => _root.Aliases;
-
     public override string ResolvedText(bool normalizes) => AvroPrinter.Print(_root, [], normalizes);
 
     public override bool HasField(string name) => _root.Kind == AvroKind.Record && _root.Positions!.ContainsKey(name);

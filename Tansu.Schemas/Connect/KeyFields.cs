@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
-using Tansu.Codec.Records;
 using Tansu.Schemas.Avro;
 using Tansu.Schemas.Json;
 using Tansu.Schemas.Values;
@@ -77,7 +76,7 @@ public sealed class KeyFields
 
             using var document = text.Length <= MaxBytes ? PlainJson.Parse(text) : null;
             NamesHash = document?.RootElement is not { ValueKind: JsonValueKind.Object } root ? 0
-                : schema.Format == "PROTOBUF" ? KeyShape.Of(schema, key).FieldsHash
+                : schema.Format == "PROTOBUF" ? KeyShape.Of(schema, key).NamesHash
                 : root.GetPropertyCount() == FieldsOf(schema)?.Count ? HashNames(root) : 0;
             return document is null
                 ? null
@@ -109,7 +108,7 @@ public sealed class KeyFields
                 return 0;
             }
 
-            hash += 2L * Crc32C.Compute(JsonMarshal.GetRawUtf8PropertyName(member));
+            hash += KeyShape.HashOfName(JsonMarshal.GetRawUtf8PropertyName(member));
         }
 
         return hash;

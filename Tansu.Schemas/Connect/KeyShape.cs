@@ -1,7 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Text;
 using Tansu.Codec.Records;
-using Tansu.Schemas.Avro;
 using Tansu.Schemas.Formats;
 using Tansu.Schemas.Protobuf;
 using Tansu.Schemas.Values;
@@ -26,11 +25,6 @@ public sealed class KeyShape
         _message = type as Message;
         Name = schema.TypeNameOf(key.Datum, key.IsFramed) ?? "";
         NamesType = _message is not null && Name != schema.TypeNameOf(default, isFramed: false);
-
-        // A JSON Schema's title may change freely between versions.
-        SimpleNames = schema.Format == "JSON"
-            ? [""]
-            : [.. ((schema as AvroSchema)?.Aliases ?? []).Prepend(Name).Select(AvroType.SimpleNameOf)];
         Dictionary<(Message, int), long> hashes = [];
         _message?.Fields.ForEach(field => _fields[field.JsonName] = HashOf(field, MaxDepth, hashes));
         foreach (var part in _message is null ? SchemaFormats.WalkerOf(schema, type).Type.Parts : [])
@@ -38,23 +32,25 @@ public sealed class KeyShape
             _fields[part.Name] = HashOf(part);
         }
 
-        FieldsHash = HashOf(NamesType ? Fields.Append(JsonEncoder.TypeKey) : Fields);
+        var names = NamesType ? Fields.Append(JsonEncoder.TypeKey) : Fields;
+        FieldsHash = HashOf(names);
+        NamesHash = 1 + names.Sum(name => HashOfName(Encoding.UTF8.GetBytes(name)));
     }
 
     /// <summary>The full name of the record or message, or the title of a JSON Schema; empty for none.</summary>
     public string Name { get; }
 
-    /// <summary>The type's name without its namespace, and then its former names.</summary>
-    public IReadOnlyList<string> SimpleNames { get; }
-
     /// <summary>Whether the key's text has the type's name, as with all but the first message of a file.</summary>
     public bool NamesType { get; }
 
     /// <summary>The names of the fields at the top, as the key's text has them.</summary>
-    public IEnumerable<string> Fields => _fields.Keys;
+    public IReadOnlyCollection<string> Fields => _fields.Keys;
 
     /// <summary>The <see cref="HashOf(IEnumerable{string})"/> of all fields.</summary>
     public long FieldsHash { get; }
+
+    /// <summary>The <see cref="KeyFields.NamesHash"/> of a key that has all fields.</summary>
+    internal long NamesHash { get; }
 
     /// <summary>Returns the shape of a key that fits its schema.</summary>
     public static KeyShape Of(Schema schema, Framing key) => Known.GetOrAdd(
@@ -77,6 +73,9 @@ public sealed class KeyShape
         file.TypeOf(key.Datum.Span, key.IsFramed, out var start);
         return HasUnknownFields(_message!, key.Datum[start..]);
     }
+
+    /// <summary>A name's share of <see cref="KeyFields.NamesHash"/>, which is 1 more than their sum.</summary>
+    internal static long HashOfName(ReadOnlySpan<byte> name) => 2L * Crc32C.Compute(name);
 
     private static bool HasUnknownFields(Message message, ReadOnlyMemory<byte> bytes) => Wire.Items(bytes)
         .Any(item => message.Find(item.Number) is not { } field

@@ -18,10 +18,13 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
     /// <summary>Whether unknown fields are written too, and a string that is not UTF-8 is rejected.</summary>
     public bool IsLossless { get; init; }
 
+    /// <summary>Whether unknown fields with reserved numbers are left out even so.</summary>
+    public bool SkipsReserved { get; init; }
+
     /// <summary>Writes a message, and its type's name if a reader cannot know that.</summary>
     public void Write(Message message, ReadOnlyMemory<byte> bytes, bool namesType = false)
     {
-        var unknown = IsLossless ? UnknownFields.Of(message, bytes) : null;
+        var unknown = IsLossless ? UnknownFields.Of(message, bytes, SkipsReserved) : null;
         if (unknown is not { Count: > 0 } && message.WellKnownName is { } name && WritesWellKnown(name, message, bytes))
         {
             return;

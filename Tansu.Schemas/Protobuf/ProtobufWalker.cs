@@ -36,7 +36,15 @@ internal sealed class ProtobufWalker : DatumWalker
         return field.Type == FieldType.String ? key.Text : Scalars.TextOf(field, key.Value);
     }
 
-    private protected override string JsonNameOf(string field) => Field.CamelCase(field);
+    /// <summary>Finds the fields of a message in its JSON. Well-known types have JSON of their own.</summary>
+    private static FieldFinder? FinderOf(Message? message) => message is not { WellKnownName: null }
+        ? null
+        : name => message.Fields.Find(field => field.JsonName == name) switch
+        {
+            null => (name, null),
+            { IsMap: true, Message: { } entry } map => (map.Name, key => (key, FinderOf(entry.Find(2)!.Message))),
+            var field => (field.Name, FinderOf(field.Message)),
+        };
 
     /// <summary>The last value of a field of a built-in message.</summary>
     private static Item Last(ReadOnlyMemory<byte> bytes, int number)
@@ -108,7 +116,7 @@ internal sealed class ProtobufWalker : DatumWalker
         var message = field.Message!;
         if (_path.Contains(message) || !MayNest(message.Fields.Count, depth))
         {
-            return new(name, DataKind.Text, field) { IsJson = true };
+            return new(name, DataKind.Text, field) { IsJson = true, JsonFields = FinderOf(message) };
         }
 
         _path.Add(message);
@@ -133,7 +141,7 @@ internal sealed class ProtobufWalker : DatumWalker
         else if (node.IsJson)
         {
             using var json = Buffer.Begin();
-            new JsonDecoder(json) { IsLossless = true }.Write(message, item.Bytes);
+            new JsonDecoder(json) { IsLossless = true, SkipsReserved = Excludes }.Write(message, item.Bytes);
             Buffer.End(json, sink);
         }
         else
@@ -148,7 +156,7 @@ internal sealed class ProtobufWalker : DatumWalker
 
     private void KeepUnknown(ProtobufNode node, ReadOnlyMemory<byte> bytes)
     {
-        foreach (var values in UnknownFields.Of(node.Source.Message!, bytes))
+        foreach (var values in UnknownFields.Of(node.Source.Message!, bytes, skipsReserved: Excludes))
         {
             using var json = Buffer.Begin();
             UnknownFields.Write(values, json);

@@ -8,8 +8,12 @@ namespace Tansu.Schemas.Protobuf;
 internal static class UnknownFields
 {
     /// <summary>The values of each unknown field, under a name such as <c>#7</c>.</summary>
-    public static ILookup<string, Item> Of(Message message, ReadOnlyMemory<byte> bytes) =>
-        Wire.Items(bytes).Where(item => message.Find(item.Number) is null).ToLookup(item => $"#{item.Number}");
+    /// <remarks>A reserved number was a field once, which a table with excluded fields may have had to omit.</remarks>
+    public static ILookup<string, Item> Of(Message message, ReadOnlyMemory<byte> bytes, bool skipsReserved) =>
+        Wire.Items(bytes)
+            .Where(item => message.Find(item.Number) is null
+                && !(skipsReserved && message.Reserved.Ranges.Exists(range => range.Contains(item.Number))))
+            .ToLookup(item => $"#{item.Number}");
 
     /// <summary>Writes the values of one field, such as <c>[{"varint":5},{"text":"tea"}]</c>.</summary>
     public static void Write(IEnumerable<Item> values, Utf8JsonWriter json)

@@ -1,5 +1,8 @@
 namespace Tansu.Schemas.Values;
 
+/// <summary>Returns the field that a name in a JSON object stands for, and the finder for the names in it.</summary>
+internal delegate (string Field, FieldFinder? Inner) FieldFinder(string jsonName);
+
 /// <summary>The type of a field in terms that all formats share. Types form a tree, and each allows null.</summary>
 /// <param name="name">The field's name, which none of its siblings has.</param>
 /// <param name="kind">The kind.</param>
@@ -32,6 +35,9 @@ public class DataType(string name, DataKind kind, params DataType[] parts)
 
     /// <summary>The notes of Kafka Connect on the type, which only rows from Kafka Connect heed.</summary>
     internal ConnectType? Connect { get; set; }
+
+    /// <summary>Finds the fields in JSON text; null if they have their own names there.</summary>
+    internal FieldFinder? JsonFields { get; init; }
 
     /// <summary>The position in the list that a walker is reading.</summary>
     internal int ElementIndex { get; set; }

@@ -48,14 +48,17 @@ public abstract class DatumWalker
     /// <summary>The field that is being read, for messages.</summary>
     internal DataType? Current { get; set; }
 
+    /// <summary>Whether some fields are excluded.</summary>
+    private protected bool Excludes => _excluded is not null;
+
     /// <summary>The walker that decodes the datum.</summary>
     private protected virtual DatumWalker Reader => this;
 
     /// <summary>Keeps some fields from the sink and from <see cref="Rest"/>. Call it before the first datum.</summary>
     public void Exclude(ExcludedPaths paths)
     {
-        Reader._excluded = paths.WithJsonNames(Reader.JsonNameOf);
-        _filter = new(Type, Reader._excluded);
+        Reader._excluded = paths;
+        _filter = new(Type, paths);
     }
 
     /// <summary>The position of a field of <see cref="Type"/> in <see cref="KeptType"/>; -1 for none.</summary>
@@ -162,9 +165,6 @@ public abstract class DatumWalker
 
     /// <summary>The key of the entry that is being read in a map.</summary>
     private protected virtual string KeyOf(DataType map) => throw new UnreachableException();
-
-    /// <summary>The name of a field inside a value that is stored as JSON text.</summary>
-    private protected virtual string JsonNameOf(string field) => field;
 
     private static Dictionary<DataType, DataType> ParentsIn(DataType type, Dictionary<DataType, DataType> parents)
     {

@@ -33,21 +33,18 @@ public sealed class ExcludedPaths
             : null;
 
     /// <summary>Copies a JSON value without the excluded fields. All else keeps its spelling.</summary>
-    public byte[] RemoveFrom(JsonElement value)
-    {
-        List<byte> json = [];
-        Copy(this, value, json);
-        return [.. json];
-    }
-
-    /// <summary>Does the same for a JSON text.</summary>
     /// <exception cref="SchemaException">The text is nested too deeply.</exception>
-    internal byte[] RemoveFrom(ReadOnlySpan<byte> json)
+    public byte[] RemoveFrom(ReadOnlySpan<byte> json) => RemoveFrom(json, null);
+
+    /// <summary>Does the same for a text in which fields may have other names. Either name matches.</summary>
+    internal byte[] RemoveFrom(ReadOnlySpan<byte> json, FieldFinder? fields)
     {
         try
         {
             using var document = JsonDocument.Parse(json.ToArray());
-            return RemoveFrom(document.RootElement);
+            List<byte> kept = [];
+            Copy(this, document.RootElement, fields, kept);
+            return [.. kept];
         }
         catch (JsonException)
         {
@@ -56,7 +53,7 @@ public sealed class ExcludedPaths
     }
 
     /// <summary>The paths in a field of a struct, or in the value of a map's key; null for none.</summary>
-    internal ExcludedPaths? InField(string name)
+    internal ExcludedPaths? InField(string name, string? otherName = null)
     {
         List<string[]>? inner = null;
         foreach (var path in _paths)
@@ -66,7 +63,9 @@ public sealed class ExcludedPaths
                 return this;
             }
 
-            if (StepsMatching(name, path) is > 0 and var count)
+            var count = StepsMatching(name, path);
+            count = count == 0 && otherName is not null ? StepsMatching(otherName, path) : count;
+            if (count > 0)
             {
                 (inner ??= []).Add(path[count..]);
             }
@@ -75,25 +74,7 @@ public sealed class ExcludedPaths
         return inner is null ? null : new([.. inner]);
     }
 
-    /// <summary>Adds the spellings of each path for JSON text, which may begin at any depth.</summary>
-    internal ExcludedPaths WithJsonNames(Func<string, string> jsonNameOf)
-    {
-        List<string[]> all = [.. _paths];
-        foreach (var path in _paths)
-        {
-            for (var start = 1; start < path.Length; start++)
-            {
-                if (jsonNameOf(path[start]) != path[start])
-                {
-                    all.Add([.. path[..start], .. path[start..].Select(jsonNameOf)]);
-                }
-            }
-        }
-
-        return new([.. all]);
-    }
-
-    private static void Copy(ExcludedPaths? paths, JsonElement value, List<byte> json)
+    private static void Copy(ExcludedPaths? paths, JsonElement value, FieldFinder? fields, List<byte> json)
     {
         var start = json.Count + 1;
         switch (value.ValueKind)
@@ -102,12 +83,14 @@ public sealed class ExcludedPaths
                 json.Add((byte)'{');
                 foreach (var member in value.EnumerateObject())
                 {
-                    if (paths.InField(NameOf(member)) is var inner and not { IsWhole: true })
+                    var name = NameOf(member);
+                    var (field, innerFields) = fields?.Invoke(name) ?? (name, null);
+                    if (paths.InField(field, name) is var inner and not { IsWhole: true })
                     {
                         json.AddRange(json.Count > start ? ",\""u8 : "\""u8);
                         json.AddRange(JsonMarshal.GetRawUtf8PropertyName(member));
                         json.AddRange("\":"u8);
-                        Copy(inner, member.Value, json);
+                        Copy(inner, member.Value, innerFields, json);
                     }
                 }
 
@@ -118,7 +101,7 @@ public sealed class ExcludedPaths
                 foreach (var element in value.EnumerateArray().Where(_ => !paths.InElements.IsWhole))
                 {
                     json.AddRange(json.Count > start ? ","u8 : ""u8);
-                    Copy(paths.InElements, element, json);
+                    Copy(paths.InElements, element, fields, json);
                 }
 
                 json.Add((byte)']');

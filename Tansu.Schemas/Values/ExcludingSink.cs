@@ -75,7 +75,7 @@ internal sealed class ExcludingSink : ValueSink
     public override void Unscaled(Int128 value) => TargetOrNull()?.Unscaled(value);
 
     public override void Bytes(ReadOnlySpan<byte> value) =>
-        TargetOrNull()?.Bytes(_source.IsJson ? _paths.RemoveFrom(value) : value);
+        TargetOrNull()?.Bytes(_source.IsJson ? _paths.RemoveFrom(value, _source.JsonFields) : value);
 
     public override void Begin()
     {

@@ -133,6 +133,29 @@ let private excluded = [
         Expect.equal (textsOf "next" rows) [ "{'n':1}" ] "the inner message"
     }
 
+    test "a Protobuf field is excluded from JSON text under its json_name, also in a map" {
+        let rows = excluding "next.card, next.by.*.card"
+
+        let schema =
+            protobuf "message M { M next = 1; string card = 2 [json_name = 'pan']; map<string, M> by = 3; }"
+
+        add rows schema "{'next':{'card':'4242','by':{'pan':{'card':'4242'}}}}"
+        Expect.equal (textsOf "next" rows) [ "{'by':{'pan':{}}}" ] "the inner message"
+    }
+
+    test "a table with excluded fields omits reserved Protobuf numbers" {
+        let schema = protobuf "message M { M next = 1; reserved 2; }"
+
+        for paths, inner, rest in
+            [
+                "card", "{}", "{'/#3':[{'varint':6}]}"
+                "", "{'#2':[{'varint':5}]}", "{'/#2':[{'varint':5}],'/#3':[{'varint':6}]}"
+            ] do
+            let rows = excluding paths
+            addHex rows schema "00 0A021005 1005 1806"
+            Expect.equal (textsOf "next" rows @ textsOf "kafka_rest" rows) [ inner; rest ] paths
+    }
+
     test "the paths of a change event begin in its row" {
         let rows =
             RecordRows(TableColumns.Initial, Dialect.Iceberg, ReadsChanges = true, Excluded = ExcludedPaths.Parse "s")
@@ -167,7 +190,16 @@ let private excluded = [
 
         let struct (_, _, reason) = translator.Add(record, null)
         Expect.stringStarts reason "tansu.lake.exclude cannot apply" "without inference"
-        Expect.isFalse (translator.AsDeadLetter(&record).Value.HasValue) "the dead letter's value"
+        let struct (letter, stored) = translator.AsDeadLetter(&record, reason)
+        Expect.equal (letter.Value.HasValue, stored) (false, reason) "the dead letter"
+
+        let schema = schemaOf "JSON" "{'additionalProperties':{'additionalProperties':{'type':'integer'}}}"
+        let invalid = tryAdd (excluding "s") (framed schema "{\"s\":{\"me: you\":true}}"B)
+        Expect.stringContains invalid "me: you" "the whole reason"
+
+        for start in [ ""; "The value matches no version of subject t-value: " ] do
+            let struct (_, stored) = translator.AsDeadLetter(&record, start + invalid)
+            Expect.equal stored (start + "expected integer, found boolean") "the reason without the map's key"
     }
 ]
 

@@ -62,7 +62,8 @@ let private ofKeys = [
             [
                 (keyWith "string id = 1;", id), (keyWith "string customer = 1;", "{'customer':'a'}")
                 (keyWith "string id = 1;", id), (keyWith "bytes id = 1;", "{'id':'YQ=='}")
-                (keyWith "string id = 1;", id), (proto "message Other { string id = 1; }", id)
+                (keyWith "string id = 1;", id), (proto "message Other { string no = 1; }", "{'no':'a'}")
+                (keyWith "string id = 1; int32 n = 2;", "{'id':'a','n':1}"), (keyWith "string id = 1;", id)
                 (keyWith (outer + "{ int32 a = 1; }"), "{'k':{'a':1}}"),
                 (keyWith (outer + "{ int32 b = 1; }"), "{'k':{'b':1}}")
                 (avro [ "id", "'string'" ], id), (avro [ "no", "'string','aliases':['id']" ], "{'no':'a'}")
@@ -83,7 +84,10 @@ let private ofKeys = [
                 keyWith "int32 id = 1;", keyWith "int64 id = 1; string more = 2;"
                 keyWith "int32 id = 1;", proto "package shop; message Key { int32 id = 1; }"
                 avro [ "id", "'int'" ], avro [ "more", "['null','int'],'default':null"; "id", "'long'" ]
+                keyWith "int32 id = 1;", proto "message Other { int32 id = 1; }"
                 named "'name':'Key'", named "'name':'Renamed','aliases':['Key']"
+                named "'name':'Renamed','aliases':['Key']", named "'name':'Key'"
+                named "'name':'Key'", named "'name':'Renamed'"
                 schemaOf "JSON" "{'title':'a'}", schemaOf "JSON" "{'title':'b'}"
             ] do
             let topic = Customers kind
@@ -91,6 +95,35 @@ let private ofKeys = [
             for schema, value in [ before, "1"; after, "2"; before, "3" ] do
                 topic.Send(schema, "{'id':4}", value)
                 Expect.equal (topic.Values, topic.Table.RowProblem) ([ value ], "") after.Text)
+
+    forFormats "a Protobuf key without its zeros has the same fields, unless a used one is removed" (fun kind ->
+        let one, two = keyWith "int32 id = 1;", keyWith "int32 id = 1; int32 shop = 2;"
+
+        for keys, problem in
+            [
+                [ one, "{'id':4}"; two, "{'id':0}"; two, "{'id':4}" ], "^$"
+                [ one, "{'id':0}"; two, "{'id':4}" ], "^$"
+                [ two, "{'id':4}"; one, "{'id':0}" ], "^$"
+                [ one, "{'id':0}"; two, "{'shop':1}" ], "key's fields"
+                [ two, "{'id':4}"; two, "{'id':4,'shop':1}"; one, "{'id':4}" ], "key's fields"
+            ] do
+            let topic = Customers kind
+
+            for schema, key in keys do
+                topic.Send(schema, key, "a")
+
+            Expect.isMatch topic.Table.RowProblem problem (String.Join(' ', List.map snd keys)))
+
+    test "the key of a change event has the same names in Avro and in Protobuf" {
+        let hashOf (schema: Schema) key =
+            let keys, datum = Connect.KeyFields(), datumOf schema key
+            keys.Of(schema, Framing(1, Nullable(), ReadOnlyMemory datum, true)) |> ignore
+            keys.NamesHash
+
+        let first = hashOf (avro [ "id", "'int'"; "n", "'int'" ]) "{'id':4,'n':1}"
+        Expect.equal (hashOf (keyWith "int32 n = 1; int32 id = 2;") "{'id':4}") first "the same fields"
+        Expect.notEqual (hashOf (keyWith "int32 id = 1;") "{'id':4}") first "fewer fields"
+    }
 
     forFormats "keys of different types stay apart" (fun kind ->
         for one, other in
@@ -144,6 +177,23 @@ let private ofTopics = [
     let put (writer: Writer) offset (value: Nullable<ReadOnlyMemory<byte>>) =
         let record = KafkaRecord(0, offset, 0L, bytesOf "k", value, ReadOnlyMemory.Empty)
         Expect.isTrue (writer.Commit [ record, null ]) "the commit"
+
+    forFormats "a value with several readings is a problem for a day, unlike an invalid one" (fun kind ->
+        let lake = Lake()
+        let writer = writerOf lake kind 1uy true
+        put writer 0L (bytesOf "row")
+
+        for offset, reason, problem in
+            [
+                1L, "unknown schema", "^$"
+                2L, RowProblems.AmbiguousValue + "two versions", @"several readings \(1 so far\). Soft-delete.*rebuild"
+            ] do
+            let record = KafkaRecord(0, offset, 0L, bytesOf "other", bytesOf "v", ReadOnlyMemory.Empty)
+            Expect.isTrue (writer.Commit [ record, reason ]) "the commit"
+            Expect.isMatch writer.Table.RowProblem problem reason
+
+        lake.Clock.Now <- lake.Clock.Now.AddHours 25.0
+        Expect.isEmpty writer.Table.RowProblem "a day later")
 
     forFormats "a re-created topic continues an upsert table only if that is empty" (fun kind ->
         let lake = Lake()

@@ -66,6 +66,9 @@ let private avroVersions () =
             inner a, inner $"{a},{b}", "00", "version 2."
             symbols "'X','Y'", symbols "'X','Z','Y'", "00", "version 2."
             symbols "'X','Y'", symbols "'X','Z','Y'", "02", differently
+            field "a" "['null','int']", field "b" "['null','string']", "00", "version 2."
+            field "a" "['null','int']", field "b" "['null','int']", "0202", differently
+            a, field "a" "['null','int']", "00", differently
             a, b, "02", differently
             $"{a},{b}", $"{b},{a}", "0204", differently
             time "millis", time "micros", "02", differently
