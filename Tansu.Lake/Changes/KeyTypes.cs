@@ -5,6 +5,7 @@ using Tansu.Lake.Tables;
 using Tansu.Schemas;
 using Tansu.Schemas.Connect;
 using Tansu.Schemas.Json;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Changes;
 
@@ -35,6 +36,8 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
     private readonly Dictionary<string, long> _marks = (log?.Marks ?? [])
         .Where(mark => mark.Key.StartsWith(Prefix, StringComparison.Ordinal))
         .ToDictionary(mark => mark.Key, mark => log!.Status.Rows == 0 ? 0 : mark.Value);
+
+    private readonly JsonTree _tree = new();
 
     private readonly bool _keepsApart = log is not { Status.Rows: > 0 } || log.Marks.GetValueOrDefault(ApartMark) != 0;
 
@@ -119,17 +122,12 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
 
     private static long HashOf(string name) => Truncations.HashOf(Encoding.UTF8.GetBytes(name));
 
-    private static string[] NamesOf(byte[] text)
-    {
-        using var key = PlainJson.Parse(text);
-        return key is { RootElement.ValueKind: JsonValueKind.Object }
-            ? [.. key.RootElement.EnumerateObject().Select(JsonColumn.NameOf)]
-            : [];
-    }
+    private string[] NamesOf(byte[] text) => PlainJson.Parse(text, _tree) is { Kind: JsonValueKind.Object } key
+        ? [.. key.Parts.Select(JsonColumn.NameOf)]
+        : [];
 
     /// <summary>Whether all stored keys have a field besides these. Usually the first key disproves that.</summary>
-    private static async Task<bool> HasOnlyOtherFieldsAsync(
-        TableLog log, HashSet<string> fields, CancellationToken token)
+    private async Task<bool> HasOnlyOtherFieldsAsync(TableLog log, HashSet<string> fields, CancellationToken token)
     {
         var hasOthers = false;
         await foreach (var file in log.LiveFilesAsync(token).Where(file => !file.HasUnknownDeletes))

@@ -19,7 +19,7 @@ internal sealed class Inference(JsonColumn root, Func<int, bool> mayChange)
     private int _room = MaxLeaves - root.Slot.Leaves.Length;
 
     /// <summary>Returns the same columns if nothing is lacking. An array may need several calls.</summary>
-    public TableColumns Grow(TableColumns columns, Dialect dialect, JsonElement row)
+    public TableColumns Grow(TableColumns columns, Dialect dialect, JsonItem row)
     {
         var lacking = Lacking(root, row, 0);
         columns = _widened.Count == 0 ? columns : new([.. columns.All.Select(Widened)], columns.LastId);
@@ -30,9 +30,9 @@ internal sealed class Inference(JsonColumn root, Func<int, bool> mayChange)
     private static bool IsData(string name) => name.Length > ColumnNames.MaxLength || !name.Any(char.IsLetter)
         || name.Count(char.IsAsciiDigit) > MaxDigits || name.Contains('/') || name.LastIndexOf('@') > 0;
 
-    private static bool HasReal(JsonElement value) => value.ValueKind == JsonValueKind.Array
-        ? value.EnumerateArray().Any(HasReal)
-        : value.ValueKind == JsonValueKind.Number ? JsonColumn.IsReal(value) : JsonReals.NonFiniteOf(value) is not null;
+    private static bool HasReal(JsonItem value) => value.Kind == JsonValueKind.Array
+        ? value.Parts.Any(HasReal)
+        : value.Kind == JsonValueKind.Number ? !value.IsPlain : JsonReals.NonFiniteOf(value) is not null;
 
     /// <summary>The column without parts at the place where a type, or its innermost list, has doubles.</summary>
     private static Leaf? NumbersOf(Slot slot, DataType type) => type.Kind switch
@@ -47,36 +47,36 @@ internal sealed class Inference(JsonColumn root, Func<int, bool> mayChange)
         : column with { Parts = [.. column.Parts.Select(Widened)] };
 
     /// <summary>The type of a column with only the parts that it lacks for a fitting value; null for none.</summary>
-    private DataType? Lacking(JsonColumn column, JsonElement value, int depth)
+    private DataType? Lacking(JsonColumn column, JsonItem value, int depth)
     {
-        DataType[] parts = (column.Kind, value.ValueKind) switch
+        DataType[] parts = (column.Kind, value.Kind) switch
         {
             (DataKind.Struct, JsonValueKind.Object) => FieldsOf(column, value, depth + 1),
-            (DataKind.List, JsonValueKind.Array) => [.. value.EnumerateArray()
+            (DataKind.List, JsonValueKind.Array) => [.. value.Parts
                 .Select(element => Lacking(column.Parts[0], element, depth + 1)).OfType<DataType>().Take(1)],
             _ => [],
         };
         return parts is [] ? null : new(column.Origin.Field, column.Kind, parts);
     }
 
-    private DataType[] FieldsOf(JsonColumn? known, JsonElement value, int depth)
+    private DataType[] FieldsOf(JsonColumn? known, JsonItem value, int depth)
     {
         var fields = new OrderedDictionary<string, DataType>();
         var places = known == root ? MaxLeaves : MaxFields - (known?.Parts.Length ?? 0);
-        foreach (var member in value.EnumerateObject())
+        foreach (var member in value)
         {
             DataType? type = null;
             if (known?.Choose(member) is { } chosen)
             {
-                type = Lacking(chosen, member.Value, depth);
+                type = Lacking(chosen, member, depth);
             }
             else if (known?.ColumnsOf(member) is [_, ..] unfit)
             {
-                type = Wider(unfit, member.Value, depth);
+                type = Wider(unfit, member, depth);
             }
             else if (places > 0 && _room > 0 && JsonColumn.NameOf(member) is var name && !IsData(name))
             {
-                type = TypeOf(name, member.Value, HasReal(member.Value), depth);
+                type = TypeOf(name, member, HasReal(member), depth);
                 places -= type is null ? 0 : 1;
             }
 
@@ -90,7 +90,7 @@ internal sealed class Inference(JsonColumn root, Func<int, bool> mayChange)
     }
 
     /// <summary>Makes room for a fraction in a field of longs. A stored column gets a further one.</summary>
-    private DataType? Wider(JsonColumn[] unfit, JsonElement value, int depth)
+    private DataType? Wider(JsonColumn[] unfit, JsonItem value, int depth)
     {
         var room = _room;
         var type = HasReal(value) ? TypeOf(unfit[0].Origin.Field, value, isReal: true, depth) : null;
@@ -113,9 +113,9 @@ internal sealed class Inference(JsonColumn root, Func<int, bool> mayChange)
     }
 
     /// <summary>The type of a new column; null for a value that shows none, such as null or an empty array.</summary>
-    private DataType? TypeOf(string name, JsonElement value, bool isReal, int depth)
+    private DataType? TypeOf(string name, JsonItem value, bool isReal, int depth)
     {
-        return value.ValueKind switch
+        return value.Kind switch
         {
             // Pandas writes NaN for a missing value of any type.
             JsonValueKind.String when JsonReals.NonFiniteOf(value) is { } real =>
@@ -126,12 +126,12 @@ internal sealed class Inference(JsonColumn root, Func<int, bool> mayChange)
             JsonValueKind.String =>
                 Scalar(PlainJson.InstantOf(PlainJson.TextOf(value)) is null ? DataKind.Text : DataKind.Timestamp),
             _ when depth >= DatumWalker.MaxDepth => Scalar(DataKind.Text, isJson: true),
-            JsonValueKind.Array => value.EnumerateArray().Select(one => TypeOf(name, one, isReal, depth + 1))
+            JsonValueKind.Array => value.Parts.Select(one => TypeOf(name, one, isReal, depth + 1))
                 .FirstOrDefault(type => type is not null) is var element && element is { IsJson: false }
                     ? new(name, DataKind.List, element)
                     : element,
-            _ when value.GetPropertyCount() is var count && (count > MaxFields
-                || 2 * value.EnumerateObject().Select(JsonColumn.NameOf).Count(IsData) > count) =>
+            _ when value.Count is var count && (count > MaxFields
+                || 2 * value.Parts.Select(JsonColumn.NameOf).Count(IsData) > count) =>
                 Scalar(DataKind.Text, isJson: true),
             _ => FieldsOf(null, value, depth + 1) is [_, ..] fields ? new(name, DataKind.Struct, fields) : null,
         };

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Runtime.InteropServices;
 using System.Text.Json;
 using Tansu.Schemas;
 using Tansu.Schemas.Json;
@@ -33,7 +32,7 @@ internal sealed class InferredValues
 
     /// <summary>Writes the values of a row. Returns whether each has found a column.</summary>
     /// <exception cref="SchemaException">The row is too large.</exception>
-    public bool Write(JsonElement row)
+    public bool Write(JsonItem row)
     {
         _rest.Clear();
         _path.Clear();
@@ -54,18 +53,18 @@ internal sealed class InferredValues
     }
 
     // The last value of a name wins.
-    private void WriteFields(JsonColumn column, JsonColumn[] parts, JsonElement value)
+    private void WriteFields(JsonColumn column, JsonColumn[] parts, JsonItem value)
     {
-        Array.Clear(column.Found);
-        foreach (var member in value.EnumerateObject())
+        column.Found.AsSpan().Clear();
+        foreach (var member in value)
         {
             if (column.Choose(member) is { } chosen)
             {
-                column.Found[chosen.Position] = member.Value;
+                column.Found[chosen.Position] = member;
             }
-            else if (member.Value.ValueKind != JsonValueKind.Null)
+            else if (member.Kind != JsonValueKind.Null)
             {
-                Keep((JsonColumn.NameOf(member), 0), member.Value);
+                Keep((JsonColumn.NameOf(member), 0), member);
             }
         }
 
@@ -75,16 +74,16 @@ internal sealed class InferredValues
         }
     }
 
-    private void Write(JsonColumn column, (string?, int) step, JsonElement value, ValueSink sink)
+    private void Write(JsonColumn column, (string?, int) step, JsonItem value, ValueSink sink)
     {
         switch (column.Kind)
         {
-            case var _ when value.ValueKind is JsonValueKind.Null or JsonValueKind.Undefined: sink.Null(); break;
-            case DataKind.Text when column.Origin.IsJson: sink.Bytes(JsonMarshal.GetRawUtf8Value(value)); break;
+            case var _ when value.Kind is JsonValueKind.Null or JsonValueKind.Undefined: sink.Null(); break;
+            case DataKind.Text when column.Origin.IsJson: sink.Bytes(value.Raw); break;
             case DataKind.Text: WriteText(step, value, sink); break;
-            case DataKind.Boolean: sink.Number(value.GetBoolean() ? 1 : 0); break;
+            case DataKind.Boolean: sink.Number(value.Kind == JsonValueKind.True ? 1 : 0); break;
             case DataKind.Int or DataKind.Long: sink.Number(JsonColumn.WholeOf(value)!.Value); break;
-            case DataKind.Double when value.ValueKind == JsonValueKind.String:
+            case DataKind.Double when value.Kind == JsonValueKind.String:
                 sink.Real(JsonReals.NonFiniteOf(value)!.Value);
                 break;
             case DataKind.Double: WriteReal(step, value, sink); break;
@@ -99,17 +98,17 @@ internal sealed class InferredValues
         }
     }
 
-    private void WriteReal((string?, int) step, JsonElement value, ValueSink sink)
+    private void WriteReal((string?, int) step, JsonItem value, ValueSink sink)
     {
         var real = value.GetDouble();
         sink.Real(real);
-        if (JsonReals.IsRounded(JsonMarshal.GetRawUtf8Value(value), real))
+        if (JsonReals.IsRounded(value.Raw, real))
         {
             Keep(step, value);
         }
     }
 
-    private void WriteText((string?, int) step, JsonElement value, ValueSink sink)
+    private void WriteText((string?, int) step, JsonItem value, ValueSink sink)
     {
         var text = PlainJson.TextOf(value);
         sink.Bytes(text);
@@ -119,7 +118,7 @@ internal sealed class InferredValues
         }
     }
 
-    private void WriteTime((string?, int) step, JsonElement value, ValueSink sink)
+    private void WriteTime((string?, int) step, JsonItem value, ValueSink sink)
     {
         var time = PlainJson.TimeOf(PlainJson.TextOf(value))!.Value;
         sink.Number(time.Micros);
@@ -129,7 +128,7 @@ internal sealed class InferredValues
         }
     }
 
-    private void WriteParts(JsonColumn column, JsonElement value)
+    private void WriteParts(JsonColumn column, JsonItem value)
     {
         if (column.Kind == DataKind.Struct)
         {
@@ -138,13 +137,13 @@ internal sealed class InferredValues
         }
 
         var index = 0;
-        foreach (var element in value.EnumerateArray())
+        foreach (var element in value)
         {
             Write(column.Parts[0], (null, index++), element, column.Slot.Part(0));
         }
     }
 
-    private void Keep((string? Field, int Index) last, JsonElement value) => _rest.Add(
+    private void Keep((string? Field, int Index) last, JsonItem value) => _rest.Add(
         _path.Append(last).Select(step => step.Field ?? step.Index.ToString(CultureInfo.InvariantCulture)),
-        JsonMarshal.GetRawUtf8Value(value));
+        value.Raw);
 }

@@ -1,5 +1,4 @@
 using System.Buffers.Text;
-using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using Tansu.Schemas.Json;
@@ -13,16 +12,20 @@ internal sealed class JsonColumn
     /// <summary>A double has every whole number up to this one.</summary>
     public const long MaxExact = 1L << 53;
 
-    private readonly Dictionary<string, JsonColumn[]>.AlternateLookup<ReadOnlySpan<char>> _byField;
+    /// <summary>A long has every whole number with this many digits.</summary>
+    private const int SafeDigits = 18;
+
+    private readonly Dictionary<string, Field> _byField;
+    private MemberPlace _previous = new(-1);
 
     public JsonColumn(Slot slot, int position = 0)
     {
         (Slot, Position, Kind, Origin) = (slot, position, slot.Column.Kind, ColumnNames.OriginOf(slot.Column));
         Parts = slot is Group group ? [.. group.Parts.Select((part, index) => new JsonColumn(part, index))] : [];
-        Found = new JsonElement[Parts.Length];
+        Found = new JsonItem[Parts.Length];
         _byField = Parts.Where(part => slot.Parent is not null || !ColumnNames.IsReserved(part.Slot.Column.Name))
-            .GroupBy(part => part.Origin.Field).ToDictionary(same => same.Key, same => same.ToArray())
-            .GetAlternateLookup<ReadOnlySpan<char>>();
+            .GroupBy(part => part.Origin.Field).Where(same => same.Key.Length <= ColumnNames.MaxLength)
+            .ToDictionary(same => same.Key, same => new Field([.. same]));
     }
 
     public Slot Slot { get; }
@@ -37,34 +40,36 @@ internal sealed class JsonColumn
     public JsonColumn[] Parts { get; }
 
     /// <summary>The value of each part in the object that is being written.</summary>
-    public JsonElement[] Found { get; }
+    public JsonItem[] Found { get; }
 
-    public static string NameOf(JsonProperty member) => Encoding.UTF8.GetString(BytesOf(member));
-
-    /// <summary>Whether a number is written with a point or an exponent.</summary>
-    public static bool IsReal(JsonElement number) => JsonMarshal.GetRawUtf8Value(number).ContainsAny(".eE"u8);
+    public static string NameOf(JsonItem member) => Encoding.UTF8.GetString(PlainJson.TextOf(member.Name));
 
     /// <summary>A number such as 10 or 10.0 as a long; null for any other.</summary>
-    public static long? WholeOf(JsonElement number) =>
-        Utf8Parser.TryParse(JsonMarshal.GetRawUtf8Value(number), out long whole, out var length)
-        && !JsonMarshal.GetRawUtf8Value(number)[length..].ContainsAnyExcept(".0"u8)
+    public static long? WholeOf(JsonItem number) =>
+        Utf8Parser.TryParse(number.Raw, out long whole, out var length)
+        && (number.IsPlain || !number.Raw[length..].ContainsAnyExcept(".0"u8))
             ? whole
             : null;
 
     /// <summary>The columns of a field of this struct, the oldest first.</summary>
-    public JsonColumn[] ColumnsOf(JsonProperty member)
+    public JsonColumn[] ColumnsOf(JsonItem member)
     {
-        Span<char> name = stackalloc char[ColumnNames.MaxLength];
-        return Encoding.UTF8.TryGetChars(BytesOf(member), name, out var length)
-            && _byField.TryGetValue(name[..length], out var columns) ? columns : [];
+        if (_previous.FindNext(_byField, member.Name.Content) is Field field)
+        {
+            _previous = field;
+            return field.Columns;
+        }
+
+        // A column has U+FFFD in place of half a surrogate pair.
+        return member.Name.IsPlain ? [] : _byField.GetValueOrDefault(NameOf(member))?.Columns ?? [];
     }
 
     /// <summary>The oldest column of a field that its value fits; null if there is none.</summary>
-    public JsonColumn? Choose(JsonProperty member)
+    public JsonColumn? Choose(JsonItem member)
     {
         foreach (var column in ColumnsOf(member))
         {
-            if (column.Fits(member.Value))
+            if (column.Fits(member))
             {
                 return column;
             }
@@ -73,24 +78,45 @@ internal sealed class JsonColumn
         return null;
     }
 
-    private static ReadOnlySpan<byte> BytesOf(JsonProperty member) =>
-        PlainJson.Unescape(JsonMarshal.GetRawUtf8PropertyName(member));
-
     // Every object fits a struct, as each of its fields is judged alone.
-    private bool Fits(JsonElement value) => (Kind, value.ValueKind) switch
+    private bool Fits(JsonItem value) => (Kind, value.Kind) switch
     {
         (_, JsonValueKind.Null) or (DataKind.Struct, JsonValueKind.Object) => true,
         (DataKind.Boolean, JsonValueKind.True or JsonValueKind.False) => true,
+        (DataKind.Text, JsonValueKind.String) when value.IsPlain => true,
+        (DataKind.Long, JsonValueKind.Number) when value.IsPlain && value.Raw.Length <= SafeDigits => true,
+        (DataKind.List, JsonValueKind.Array) => Parts[0].FitsAll(value),
+        _ => FitsParsed(value),
+    };
+
+    private bool FitsAll(JsonItem elements)
+    {
+        foreach (var element in elements)
+        {
+            if (!Fits(element))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    private bool FitsParsed(JsonItem value) => (Kind, value.Kind) switch
+    {
         (DataKind.Text, var kind) =>
             Origin.IsJson || (kind == JsonValueKind.String && JsonReals.NonFiniteOf(value) is null),
         (DataKind.Int, JsonValueKind.Number) => WholeOf(value) is >= int.MinValue and <= int.MaxValue,
         (DataKind.Long, JsonValueKind.Number) => WholeOf(value) is not null,
-        (DataKind.Double, JsonValueKind.Number) => IsReal(value)
-            ? value.TryGetDouble(out var real) && double.IsFinite(real)
-            : WholeOf(value) is >= -MaxExact and <= MaxExact,
+        (DataKind.Double, JsonValueKind.Number) =>
+            value.IsPlain ? WholeOf(value) is >= -MaxExact and <= MaxExact : double.IsFinite(value.GetDouble()),
         (DataKind.Double, JsonValueKind.String) => JsonReals.NonFiniteOf(value) is not null,
         (DataKind.Timestamp, JsonValueKind.String) => PlainJson.InstantOf(PlainJson.TextOf(value)) is not null,
-        (DataKind.List, JsonValueKind.Array) => value.EnumerateArray().All(Parts[0].Fits),
         _ => false,
     };
+
+    private sealed class Field(JsonColumn[] columns) : MemberPlace(columns[0].Position)
+    {
+        public JsonColumn[] Columns => columns;
+    }
 }

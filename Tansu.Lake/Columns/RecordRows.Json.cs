@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using Tansu.Schemas;
@@ -15,9 +14,13 @@ public sealed partial class RecordRows
     /// <summary>The most times that one record adds columns. Each time reads the whole record again.</summary>
     private const int MaxGrowths = 16;
 
+    /// <summary>A text up to this length is within a row's memory, even if it has only brackets.</summary>
+    private const int SmallJsonBytes = Rows.MaxRowBytes / 128;
+
     private const string NoFields = "tansu.lake.exclude cannot apply to a value that is not split into fields: "
         + "give it a schema, or send a JSON object and set tansu.lake.schema=infer";
 
+    private readonly JsonTree _tree = new();
     private InferredValues? _inferred;
     private bool? _hasEnvelopeColumns;
 
@@ -30,18 +33,20 @@ public sealed partial class RecordRows
     /// <summary>The number of records so far that could not be split into fields.</summary>
     internal int UnparsedRows { get; private set; }
 
-    private static JsonDocument? Parse(ReadOnlyMemory<byte> value) =>
-        MemoryCost.OfJson(value.Span) > Rows.MaxRowBytes ? null
-        : PlainJson.Parse(value) ?? (JsonReals.QuoteNonFinite(value.Span) is { IsEmpty: false } quoted
-            && MemoryCost.OfJson(quoted.Span) <= Rows.MaxRowBytes ? PlainJson.Parse(quoted) : null);
+    private static bool IsAffordable(ReadOnlySpan<byte> json) =>
+        json.Length <= SmallJsonBytes || MemoryCost.OfJson(json) <= Rows.MaxRowBytes;
+
+    /// <summary>Parses a record's value; undefined if it is too large, or not JSON.</summary>
+    private JsonItem Parse(ReadOnlySpan<byte> value) => !IsAffordable(value) ? default
+        : PlainJson.Parse(value, _tree) is { Kind: not JsonValueKind.Undefined } json ? json
+        : JsonReals.QuoteNonFinite(value).Span is [_, ..] quoted && IsAffordable(quoted)
+            ? PlainJson.Parse(quoted, _tree)
+            : default;
 
     /// <summary>Whether a value that would be stored as text deletes its row. Few values need parsing.</summary>
-    private bool IsNullEnvelope(ReadOnlyMemory<byte> value)
-    {
-        using var document =
-            IsUpsert && !valuesAreBytes && value.Span.EndsWith("\"payload\":null}"u8) ? Parse(value) : null;
-        return document is not null && ConnectJson.Split(document.RootElement).HasStructSchema;
-    }
+    private bool IsNullEnvelope(ReadOnlyMemory<byte> value) =>
+        IsUpsert && !valuesAreBytes && value.Span.EndsWith("\"payload\":null}"u8)
+        && ConnectJson.Split(Parse(value.Span)).HasStructSchema;
 
     /// <summary>Whether the table began with the envelope's parts as its columns, as in version 0.3.0.</summary>
     private bool HasEnvelopeColumns() => _hasEnvelopeColumns ??= Rows.Columns.All
@@ -50,11 +55,10 @@ public sealed partial class RecordRows
 
     private RowEffect AddJson(in KafkaRecord record)
     {
-        using var document = Parse(record.Value!.Value);
-        var whole = document?.RootElement ?? default;
+        var whole = Parse(record.Value!.Value.Span);
         var envelope = ConnectJson.Split(whole);
         var isEnvelope = envelope.HasStructSchema;
-        var kind = (isEnvelope ? envelope.Payload : whole).ValueKind;
+        var kind = (isEnvelope ? envelope.Payload : whole).Kind;
         if (IsUpsert && kind == JsonValueKind.Null)
         {
             return RowEffect.Delete;
@@ -62,7 +66,7 @@ public sealed partial class RecordRows
 
         try
         {
-            if (whole.ValueKind == JsonValueKind.Object)
+            if (whole.Kind == JsonValueKind.Object)
             {
                 return isEnvelope && !HasEnvelopeColumns() ? AddPayload(record, envelope) : AddInferred(record, whole);
             }
@@ -90,40 +94,44 @@ public sealed partial class RecordRows
 
     private RowEffect AddJsonChange(in KafkaRecord record)
     {
-        using var document = Parse(ConnectJson.WithoutOldRow(record.Value!.Value)) ?? throw new SchemaException(
-            $"the value has no schema id, and cannot be parsed as JSON within {Rows.MaxRowBytes >> 20} MiB");
-        var change = ConnectJson.Split(document.RootElement);
+        var change = ConnectJson.Split(Parse(ConnectJson.WithoutOldRow(record.Value!.Value).Span));
+        if (change.Payload.Kind == JsonValueKind.Undefined)
+        {
+            throw new SchemaException(
+                $"the value has no schema id, and cannot be parsed as JSON within {Rows.MaxRowBytes >> 20} MiB");
+        }
+
         Source.Read(change.Payload);
-        var effect = change.Payload.ValueKind == JsonValueKind.Null
+        var row = change.After;
+        var effect = change.Payload.Kind == JsonValueKind.Null
             ? RowEffect.Delete
-            : EffectOf(change.Operation, change.After.ValueKind == JsonValueKind.Object);
+            : EffectOf(change.Operation, row.Kind == JsonValueKind.Object);
         return effect != RowEffect.Row ? effect
-            : change.Schema.ValueKind == JsonValueKind.Object ? AddPayload(record, change)
-            : AddInferred(record, change.After);
+            : change.Schema.Kind == JsonValueKind.Object ? AddPayload(record, change)
+            : AddInferred(record, row);
     }
 
     /// <summary>Adds the payload of Connect's envelope, with the types of its schema.</summary>
     private RowEffect AddPayload(in KafkaRecord record, ConnectJson envelope)
     {
-        var schema = JsonMarshal.GetRawUtf8Value(envelope.Schema);
+        var schema = envelope.Schema.Raw;
         if (_last?.Key is not string known || !Ascii.Equals(schema, known))
         {
             var text = Encoding.UTF8.GetString(schema);
-            _last = _plans.GetValueOrDefault(text) ?? NewPlan(
-                text,
-                ReadsChanges ? ChangeWalker.Of(envelope.Schema, MayBeText) : new RowWalker(envelope.Schema, MayBeText),
-                16L * text.Length,
-                envelope.TypeName);
+            _last = _plans.GetValueOrDefault(text)
+                ?? NewPlan(text, WalkerOf(envelope.Schema.ToElement()), 16L * text.Length, envelope.TypeName);
         }
 
-        return AddPlanned(_last, record with { Datum = JsonMarshal.GetRawUtf8Value(envelope.Payload).ToArray() });
+        _last.Walker!.Parsed = envelope.Payload;
+        return AddPlanned(_last, record with { Datum = envelope.Payload.Memory });
     }
 
-    private RowEffect AddInferred(in KafkaRecord record, JsonElement row)
+    private DatumWalker WalkerOf(JsonElement schema) =>
+        ReadsChanges ? ChangeWalker.Of(schema, MayBeText) : new RowWalker(schema, MayBeText);
+
+    private RowEffect AddInferred(in KafkaRecord record, JsonItem row)
     {
-        using var kept =
-            Excluded is null ? null : JsonDocument.Parse(Excluded.RemoveFrom(JsonMarshal.GetRawUtf8Value(row)));
-        row = kept?.RootElement ?? row;
+        row = Excluded is null ? row : _tree.Parse(Excluded.RemoveFrom(row.Raw));
         for (var growths = 0; ; growths++)
         {
             if (_inferred is null)

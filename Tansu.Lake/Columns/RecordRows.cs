@@ -115,6 +115,7 @@ public sealed partial class RecordRows(TableColumns columns, Dialect dialect, bo
         {
             // Otherwise, each plan would hold the memory of its last rest.
             _last?.Walker?.Rest.Clear();
+            _tree.Trim();
         }
     }
 

@@ -35,10 +35,11 @@ public sealed class ChangeSource
     private Value this[Field name] => _values[(int)name];
 
     /// <summary>The connector, database, schema and table with dots between them; empty without a table.</summary>
+    /// <remarks>Call it only when the whole event has been read, since the result is kept.</remarks>
     public ReadOnlySpan<byte> TableName()
     {
-        _table.Clear();
-        for (var part = Field.Name; part <= Field.Table && !this[Field.Table].Text.IsEmpty; part++)
+        var isDue = _table.Count == 0 && !this[Field.Table].Text.IsEmpty;
+        for (var part = Field.Name; isDue && part <= Field.Table; part++)
         {
             _table.AddRange(_table.Count == 0 || this[part].Text.IsEmpty ? ""u8 : "."u8);
             _table.AddRange(this[part].Text);
@@ -48,13 +49,20 @@ public sealed class ChangeSource
     }
 
     /// <summary>Forgets the last event.</summary>
-    public void Clear() => Array.ForEach(_values, static value => value.Null());
+    public void Clear()
+    {
+        _table.Clear();
+        foreach (var value in _values)
+        {
+            value.Null();
+        }
+    }
 
     /// <summary>Reads the payload of an event in JSON.</summary>
-    public void Read(JsonElement payload)
+    public void Read(JsonItem payload)
     {
         Read(payload, EventNames, SourceNames.Length);
-        Read(ConnectType.MemberOf(payload, "source"), SourceNames, 0);
+        Read(payload.MemberOf("source"u8), SourceNames, 0);
     }
 
     /// <summary>The sink for one of an event's fields.</summary>
@@ -67,21 +75,22 @@ public sealed class ChangeSource
             ? _values[first + index]
             : UnusedSink.Instance;
 
-    private void Read(JsonElement parent, string[] names, int first)
+    private void Read(JsonItem parent, string[] names, int first)
     {
-        if (parent.ValueKind != JsonValueKind.Object)
+        if (parent.Kind != JsonValueKind.Object)
         {
             return;
         }
 
-        foreach (var member in parent.EnumerateObject())
+        foreach (var member in parent)
         {
-            var name = JsonMarshal.GetRawUtf8PropertyName(member);
+            var name = member.Name.Content;
             for (var index = 0; index < names.Length; index++)
             {
-                if (Ascii.Equals(name, names[index]))
+                if (name.Length == names[index].Length && Ascii.Equals(name, names[index]))
                 {
-                    _values[first + index].Read(member.Value);
+                    _values[first + index].Read(member);
+                    break;
                 }
             }
         }
@@ -114,13 +123,13 @@ public sealed class ChangeSource
             _text.AddRange(value.Length <= MaxNameBytes ? value : []);
         }
 
-        public void Read(JsonElement value)
+        public void Read(JsonItem value)
         {
-            if (value.ValueKind == JsonValueKind.String)
+            if (value.Kind == JsonValueKind.String)
             {
                 Bytes(PlainJson.TextOf(value));
             }
-            else if (value.ValueKind == JsonValueKind.Number && value.TryGetInt64(out var number))
+            else if (value.Kind == JsonValueKind.Number && value.TryGetInt64(out var number))
             {
                 Number(number);
             }

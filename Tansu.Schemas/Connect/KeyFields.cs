@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using Tansu.Schemas.Avro;
@@ -16,6 +15,7 @@ public sealed class KeyFields
     private const int MaxBytes = 64 << 10;
 
     private readonly JsonBuffer _buffer = new();
+    private readonly JsonTree _tree = new();
 
     /// <summary>The schema of the last key, or the bytes of its part <c>schema</c>, with its fields.</summary>
     private (object? Schema, Dictionary<string, DataType>? Fields) _last;
@@ -32,14 +32,13 @@ public sealed class KeyFields
     /// <summary>The fields of a key by Kafka Connect's JsonConverter; null unless it is a JSON object.</summary>
     public byte[]? OfJson(ReadOnlyMemory<byte> key)
     {
-        using var document = key.Span is [(byte)'{', ..] and { Length: <= MaxBytes } ? PlainJson.Parse(key) : null;
-        if (document is null)
+        if (key.Span is not [(byte)'{', ..] || Parse(key.Span) is not { } whole)
         {
             return null;
         }
 
-        var (schema, payload) = ConnectJson.Split(document.RootElement);
-        var fields = schema.ValueKind == JsonValueKind.Object ? FieldsOf(schema) : null;
+        var (schema, payload) = ConnectJson.Split(whole);
+        var fields = schema.Kind == JsonValueKind.Object ? FieldsOf(schema) : null;
         NamesHash = HashNames(payload);
         return Encoding.UTF8.GetBytes(TextOf(payload, fields, quotesLongs: false));
     }
@@ -54,10 +53,9 @@ public sealed class KeyFields
             return null;
         }
 
-        using var payload = PlainJson.Parse(key[_envelope.Start!.Length..^1].ToArray());
-        return payload is null
-            ? null
-            : Encoding.UTF8.GetBytes(_envelope.Name + TextOf(payload.RootElement, _envelope.Fields, false));
+        return Parse(key[_envelope.Start!.Length..^1]) is { } payload
+            ? Encoding.UTF8.GetBytes(_envelope.Name + TextOf(payload, _envelope.Fields, quotesLongs: false))
+            : null;
     }
 
     /// <summary>The fields of a key that names its schema; null if it does not fit.</summary>
@@ -74,14 +72,13 @@ public sealed class KeyFields
                 text = _buffer.Written;
             }
 
-            using var document = text.Length <= MaxBytes ? PlainJson.Parse(text) : null;
-            NamesHash = document?.RootElement is not { ValueKind: JsonValueKind.Object } root ? 0
+            var parsed = Parse(text.Span);
+            NamesHash = parsed is not { Kind: JsonValueKind.Object } root ? 0
                 : schema.Format == "PROTOBUF" ? KeyShape.Of(schema, key).NamesHash
-                : root.GetPropertyCount() == FieldsOf(schema)?.Count ? HashNames(root) : 0;
-            return document is null
-                ? null
-                : Encoding.UTF8.GetBytes(
-                    TextOf(document.RootElement, FieldsOf(schema), quotesLongs: schema.Format == "PROTOBUF"));
+                : root.Count == FieldsOf(schema)?.Count ? HashNames(root) : 0;
+            return parsed is { } value
+                ? Encoding.UTF8.GetBytes(TextOf(value, FieldsOf(schema), quotesLongs: schema.Format == "PROTOBUF"))
+                : null;
         }
         catch (SchemaException)
         {
@@ -93,38 +90,44 @@ public sealed class KeyFields
         }
     }
 
-    private static long HashNames(JsonElement key)
+    private static long HashNames(JsonItem key)
     {
-        if (key.ValueKind != JsonValueKind.Object)
+        if (key.Kind != JsonValueKind.Object)
         {
             return 0;
         }
 
         var hash = 1L;
-        foreach (var member in key.EnumerateObject())
+        foreach (var member in key)
         {
-            if (member.Value.ValueKind == JsonValueKind.Null)
+            if (member.Kind == JsonValueKind.Null)
             {
                 return 0;
             }
 
-            hash += KeyShape.HashOfName(JsonMarshal.GetRawUtf8PropertyName(member));
+            hash += KeyShape.HashOfName(member.Name.Content);
         }
 
         return hash;
     }
 
+    private JsonItem? Parse(ReadOnlySpan<byte> key)
+    {
+        _tree.Trim();
+        return key.Length <= MaxBytes && PlainJson.Parse(key, _tree) is { Kind: not JsonValueKind.Undefined } value
+            ? value
+            : null;
+    }
+
     private bool TryLearnEnvelope(ReadOnlySpan<byte> key)
     {
-        var bytes = key.StartsWith("{\"schema\""u8) ? key.ToArray() : null;
-        using var document = bytes is null ? null : PlainJson.Parse(bytes);
-        if (document is null || ConnectJson.Split(document.RootElement) is not { HasStructSchema: true } envelope
-            || !bytes.AsSpan().Overlaps(JsonMarshal.GetRawUtf8Value(envelope.Payload), out var length))
+        if (!key.StartsWith("{\"schema\""u8) || Parse(key) is not { } whole
+            || ConnectJson.Split(whole) is not { HasStructSchema: true } envelope)
         {
             return false;
         }
 
-        _envelope = (key[..length].ToArray(), ConnectType.WordOf(envelope.Schema, "name"), FieldsOf(envelope.Schema));
+        _envelope = (key[..envelope.Payload.Start].ToArray(), envelope.TypeName, FieldsOf(envelope.Schema));
         return true;
     }
 
@@ -132,14 +135,14 @@ public sealed class KeyFields
         ? _last.Fields
         : Remember(schema, (schema as AvroSchema)?.NewWalker() ?? (schema as JsonSchema)?.NewConnectWalker());
 
-    private Dictionary<string, DataType>? FieldsOf(JsonElement schema)
+    private Dictionary<string, DataType>? FieldsOf(JsonItem schema)
     {
-        var text = JsonMarshal.GetRawUtf8Value(schema);
+        var text = schema.Raw;
         try
         {
             return _last.Schema is byte[] known && text.SequenceEqual(known)
                 ? _last.Fields
-                : Remember(text.ToArray(), new JsonWalker(schema));
+                : Remember(text.ToArray(), new JsonWalker(schema.ToElement()));
         }
         catch (SchemaException)
         {
@@ -153,25 +156,38 @@ public sealed class KeyFields
         return _last.Fields;
     }
 
-    private string TextOf(JsonProperty member, Dictionary<string, DataType>? fields, bool quotesLongs)
+    private string MemberTextOf(JsonItem member, Dictionary<string, DataType>? fields, bool quotesLongs)
     {
-        var name = JsonText.Decode(JsonMarshal.GetRawUtf8PropertyName(member));
-        var quoted = JsonText.Quote(name);
-        var respelled = fields?.GetValueOrDefault(name) is { } type ? Forms.Respell(quoted, type, member.Value) : null;
-        return $"{quoted}:{respelled ?? TextOf(member.Value, null, quotesLongs)}";
+        var quoted = JsonText.Of(member.Name, JsonForm.Sorted);
+        var respelled = fields is not null && fields.TryGetValue(JsonText.Decode(member.Name.Content), out var type)
+            ? Forms.Respell(quoted, type, member)
+            : null;
+        return $"{quoted}:{respelled ?? TextOf(member, null, quotesLongs)}";
     }
 
-    // Protobuf's JSON has an int32 as a number, and an int64 as a string.
-    private string TextOf(JsonElement value, Dictionary<string, DataType>? fields, bool quotesLongs) =>
-        value.ValueKind switch
+    private string TextOf(JsonItem value, Dictionary<string, DataType>? fields, bool quotesLongs)
+    {
+        if (value.Kind != JsonValueKind.Object)
         {
-            JsonValueKind.Object => "{" + string.Join(',', value.EnumerateObject()
-                .Where(member => member.Value.ValueKind != JsonValueKind.Null)
-                .Select(member => TextOf(member, fields, quotesLongs))
-                .Order(StringComparer.Ordinal)) + "}",
-            JsonValueKind.String when quotesLongs
-                && long.TryParse(JsonText.Raw(value), CultureInfo.InvariantCulture, out var number)
-                && number.ToString(CultureInfo.InvariantCulture) is var digits && value.ValueEquals(digits) => digits,
-            _ => JsonText.Of(value, JsonForm.Sorted),
-        };
+            // Protobuf's JSON has an int32 as a number, and an int64 as a string.
+            return quotesLongs && value.Kind == JsonValueKind.String
+                && long.TryParse(value.Content, CultureInfo.InvariantCulture, out var number)
+                && number.ToString(CultureInfo.InvariantCulture) is var digits && Ascii.Equals(value.Content, digits)
+                    ? digits
+                    : JsonText.Of(value, JsonForm.Sorted);
+        }
+
+        var members = new string[value.Count];
+        var count = 0;
+        foreach (var member in value)
+        {
+            if (member.Kind != JsonValueKind.Null)
+            {
+                members[count++] = MemberTextOf(member, fields, quotesLongs);
+            }
+        }
+
+        Array.Sort(members, 0, count, StringComparer.Ordinal);
+        return $"{{{string.Join(',', members, 0, count)}}}";
+    }
 }

@@ -36,7 +36,7 @@ internal readonly record struct KeyForm(KeyEncoding Kind, short Scale = 0)
     public static KeyForm OfCode(long code) => new((KeyEncoding)(code & 255), (short)(code >> 8));
 
     /// <summary>The form of a field's value; null for a type that has only one spelling.</summary>
-    public static KeyForm? Of(DataType type, JsonElement value) => (type.Connect?.Name, type) switch
+    public static KeyForm? Of(DataType type, JsonValueKind value) => (type.Connect?.Name, type) switch
     {
         (Debezium + "ZonedTimestamp", _) => new(KeyEncoding.Instant),
         var (name, _) when UnitOf(name) is var (kind, unitNanos) => kind == DataKind.Date
@@ -48,7 +48,7 @@ internal readonly record struct KeyForm(KeyEncoding Kind, short Scale = 0)
         (_, AvroNode { Source.Logical: { Kind: LogicalKind.Decimal, Size: null } number }) =>
             new(KeyEncoding.Latin1, short.CreateSaturating(number.Scale)),
         (_, { IsJson: true, Connect: { IsDecimal: true } notes }) => new(
-            value.ValueKind == JsonValueKind.String ? KeyEncoding.Base64 : KeyEncoding.Number,
+            value == JsonValueKind.String ? KeyEncoding.Base64 : KeyEncoding.Number,
             short.CreateSaturating(notes.Scale)),
         (_, { Parts: [{ Name: "scale" }, { Name: "value" }] }) =>
             new(type is AvroNode ? KeyEncoding.VariableLatin1 : KeyEncoding.VariableBase64),

@@ -1,5 +1,4 @@
 using System.Text;
-using System.Text.Json;
 using Tansu.Schemas.Json;
 using Tansu.Schemas.Values;
 
@@ -48,16 +47,16 @@ public sealed class KeyForms
     }
 
     /// <summary>Spells a value in its field's first form; null if it stays as it is.</summary>
-    internal string? Respell(string quotedName, DataType type, JsonElement value)
+    internal string? Respell(string quotedName, DataType type, JsonItem value)
     {
-        if (KeyForm.Of(type, value) is not { } form)
+        if (KeyForm.Of(type, value.Kind) is not { } form)
         {
             return null;
         }
 
         if (_codes.TryGetValue(quotedName, out var first))
         {
-            return first == form.Code ? null : form.Respell(value, KeyForm.OfCode(first));
+            return first == form.Code ? null : form.Respell(value.ToElement(), KeyForm.OfCode(first));
         }
 
         if (_codes.Count < MaxFields && quotedName.Length <= MaxNameLength)

@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Globalization;
-using System.Runtime.InteropServices;
-using System.Text.Json;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Json;
 
@@ -42,9 +41,9 @@ public static class JsonReals
     }
 
     /// <summary>The number for a string by <see cref="QuoteNonFinite"/>; null for any other value.</summary>
-    public static double? NonFiniteOf(JsonElement value)
+    public static double? NonFiniteOf(JsonItem value)
     {
-        var text = JsonMarshal.GetRawUtf8Value(value);
+        var text = value.Raw;
         foreach (var (_, quoted, real) in NonFinite)
         {
             if (text.SequenceEqual(quoted))

@@ -59,7 +59,9 @@ internal sealed class JsonSchema : Schema
 
     public override (string? Problem, string? Unchecked) Validate(ReadOnlyMemory<byte> datum, bool isFramed)
     {
-        using var document = Open(datum, out var verdict);
+        var tree = JsonTree.OfThread;
+        var verdict = Validate(datum.Span, tree.Parse(datum.Span));
+        tree.Trim();
         return verdict;
     }
 
@@ -70,7 +72,9 @@ internal sealed class JsonSchema : Schema
 
     public override void Decode(ReadOnlyMemory<byte> datum, bool isFramed, Utf8JsonWriter json, bool isReadable = false)
     {
-        using var document = Checked(datum);
+        using var document = ProblemOf(datum, isFramed) is { } problem
+            ? throw new SchemaException(problem)
+            : JsonDocument.Parse(datum, Shallow);
         try
         {
             document.WriteTo(json);
@@ -91,34 +95,35 @@ internal sealed class JsonSchema : Schema
 
     public DatumWalker NewConnectWalker() => new JsonWalker(null, _rules);
 
-    public JsonDocument Checked(ReadOnlyMemory<byte> datum)
+    /// <summary>Parses a datum that fits.</summary>
+    /// <exception cref="SchemaException">The datum does not fit.</exception>
+    public JsonItem Checked(ReadOnlySpan<byte> datum, JsonTree tree)
     {
-        var document = Open(datum, out var verdict);
-        if (verdict.Problem is { } problem)
-        {
-            document?.Dispose();
-            throw new SchemaException(problem);
-        }
-
-        return document!;
+        var value = tree.Parse(datum);
+        return Validate(datum, value).Problem is { } problem ? throw new SchemaException(problem) : value;
     }
 
-    private JsonDocument? Open(ReadOnlyMemory<byte> datum, out (string? Problem, string? Unchecked) verdict)
+    /// <summary>Finds the place at which a text stops being JSON.</summary>
+    private static string FlawOf(ReadOnlySpan<byte> datum)
     {
+        var reader = new Utf8JsonReader(datum);
+        var place = "";
         try
         {
-            // The parser checks only the structure, not the bytes of strings.
-            var document = Utf8.IsValid(datum.Span) ? JsonDocument.Parse(datum, Shallow) : null;
-            verdict = document is null
-                ? ("the bytes are not UTF-8", null)
-                : Validator.Validate(_rules, _alternatives, document.RootElement);
-            return document;
+            while (reader.Read())
+            {
+            }
         }
         catch (JsonException wrong)
         {
-            var place = $"line {wrong.LineNumber + 1}, byte {wrong.BytePositionInLine + 1}";
-            verdict = ($"the bytes are not JSON, or are nested more than {MaxDepth} levels deep: see {place}", null);
-            return null;
+            place = $"line {wrong.LineNumber + 1}, byte {wrong.BytePositionInLine + 1}";
         }
+
+        return $"the bytes are not JSON, or are nested more than {MaxDepth} levels deep: see {place}";
     }
+
+    private (string? Problem, string? Unchecked) Validate(ReadOnlySpan<byte> datum, JsonItem value) =>
+        value.Kind != JsonValueKind.Undefined
+            ? Validator.Validate(_rules, _alternatives, value)
+            : (Utf8.IsValid(datum) ? FlawOf(datum) : "the bytes are not UTF-8", null);
 }

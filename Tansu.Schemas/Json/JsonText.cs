@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Json;
 
@@ -27,6 +28,20 @@ internal static class JsonText
     /// <summary>Writes a value.</summary>
     public static string Of(JsonElement value, JsonForm form) => Append(new StringBuilder(), value, form).ToString();
 
+    /// <inheritdoc cref="Of(JsonElement, JsonForm)"/>
+    public static string Of(JsonItem value, JsonForm form)
+    {
+        if (value.Kind is JsonValueKind.Object or JsonValueKind.Array)
+        {
+            using var document = JsonDocument.Parse(value.Memory);
+            return Of(document.RootElement, form);
+        }
+
+        return value.IsPlain && form != JsonForm.Comparable
+            ? Encoding.UTF8.GetString(value.Raw)
+            : AppendScalar(new(), value.Kind, value.Raw, form).ToString();
+    }
+
     /// <summary>Shortens a text from a client for a message.</summary>
     public static string Short(ReadOnlySpan<char> text) => text.Length <= MaxQuotedLength
         ? text.ToString()
@@ -36,7 +51,8 @@ internal static class JsonText
     public static ReadOnlySpan<byte> Raw(JsonElement text) => JsonMarshal.GetRawUtf8Value(text)[1..^1];
 
     /// <summary>Decodes the valid bytes of a string or name.</summary>
-    public static string Decode(ReadOnlySpan<byte> raw) => Decode(raw, new char[raw.Length]).ToString();
+    public static string Decode(ReadOnlySpan<byte> raw) =>
+        raw.Contains((byte)'\\') ? Decode(raw, new char[raw.Length]).ToString() : Encoding.UTF8.GetString(raw);
 
     /// <summary>Decodes the valid bytes of a string or name into a buffer that is as long as they are.</summary>
     public static ReadOnlySpan<char> Decode(ReadOnlySpan<byte> raw, Span<char> buffer)
@@ -87,16 +103,26 @@ internal static class JsonText
                 }
 
                 return text.Append(']');
+            default:
+                return AppendScalar(text, value.ValueKind, JsonMarshal.GetRawUtf8Value(value), form);
+        }
+    }
+
+    private static StringBuilder AppendScalar(
+        StringBuilder text, JsonValueKind kind, ReadOnlySpan<byte> raw, JsonForm form)
+    {
+        switch (kind)
+        {
             case JsonValueKind.String:
-                return Quote(text, Decode(Raw(value)));
+                return Quote(text, Decode(raw[1..^1]));
             case JsonValueKind.Number when form == JsonForm.Comparable:
-                var (sign, digits, exponent) = ExactNumber.Of(JsonMarshal.GetRawUtf8Value(value));
+                var (sign, digits, exponent) = ExactNumber.Of(raw);
                 text.Append(sign < 0 ? "-" : sign == 0 ? "0" : "").Append(digits);
                 return exponent is >= 0 and < 8
                     ? text.Append('0', (int)exponent)
                     : text.Append(CultureInfo.InvariantCulture, $"e{exponent}");
             default:
-                return text.Append(value.GetRawText());
+                return text.Append(Encoding.UTF8.GetString(raw));
         }
     }
 

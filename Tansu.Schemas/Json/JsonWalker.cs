@@ -1,6 +1,4 @@
 using System.Globalization;
-using System.Runtime.InteropServices;
-using System.Text;
 using System.Text.Json;
 using Tansu.Schemas.Values;
 
@@ -23,51 +21,91 @@ internal sealed partial class JsonWalker : DatumWalker
 
     private protected override void WalkDatum(ReadOnlyMemory<byte> datum, bool isFramed, ValueSink sink)
     {
-        using var document = _schema?.Checked(datum) ?? PlainJson.Parse(datum)
-            ?? throw new SchemaException("the bytes are not JSON");
-        Value(_root, document.RootElement, sink);
+        var tree = JsonTree.OfThread;
+        try
+        {
+            var value = Parsed.Kind != JsonValueKind.Undefined
+                ? Parsed
+                : _schema?.Checked(datum.Span, tree) ?? PlainJson.Parse(datum.Span, tree);
+            Value(
+                _root,
+                value.Kind == JsonValueKind.Undefined ? throw new SchemaException("the bytes are not JSON") : value,
+                sink);
+        }
+        finally
+        {
+            tree.Trim();
+        }
     }
 
-    private protected override string KeyOf(DataType map) =>
-        JsonText.Decode(JsonMarshal.GetRawUtf8PropertyName(((Node)map).Entry));
+    private protected override string KeyOf(DataType map) => JsonText.Decode(((Node)map).Entry.Name.Content);
 
     /// <summary>A JSON number in units of a scale; null if it has too many digits.</summary>
-    private static Int128? Unscaled(JsonElement value, int scale)
+    private static Int128? Unscaled(JsonItem value, int scale)
     {
-        var (sign, digits, exponent) = ExactNumber.Of(JsonMarshal.GetRawUtf8Value(value));
+        var (sign, digits, exponent) = ExactNumber.Of(value.Raw);
         Int128? number = Int128.TryParse($"0{digits}", CultureInfo.InvariantCulture, out var all) ? sign * all : null;
         return Decimals.TryShift(number, exponent + scale, Decimals.MaxPrecision);
     }
 
-    private void Value(Node node, JsonElement value, ValueSink sink)
+    private void Value(Node node, JsonItem value, ValueSink sink)
     {
         Current = node;
-        switch (node.Kind, value.ValueKind)
+        if (sink == UnusedSink.Instance)
         {
-            case var _ when sink == UnusedSink.Instance:
-                break;
-            case (_, JsonValueKind.Null or JsonValueKind.Undefined):
+            return;
+        }
+
+        switch (value.Kind)
+        {
+            case JsonValueKind.Null or JsonValueKind.Undefined:
                 sink.Null();
                 break;
             case var _ when node.IsJson:
-                sink.Bytes(JsonMarshal.GetRawUtf8Value(value));
+                sink.Bytes(value.Raw);
                 break;
-            case (DataKind.Boolean, JsonValueKind.True or JsonValueKind.False):
-                sink.Number(value.ValueKind == JsonValueKind.True ? 1 : 0);
+            case JsonValueKind.String when node.Kind == DataKind.Text:
+                var text = PlainJson.TextOf(value);
+                sink.Bytes(text);
+                KeepIf(PlainJson.IsReplaced(value, text), node, value);
                 break;
-            case (DataKind.Long, JsonValueKind.Number):
-                if ((value.TryGetInt64(out var small) ? small : Unscaled(value, 0)) is not { } number
-                    || !sink.TryInteger(number))
+            case JsonValueKind.Number when node.Kind == DataKind.Long && value.TryGetInt64(out var whole):
+                if (!sink.TryInteger(whole))
                 {
                     Unfit(node, value, sink);
                 }
 
                 break;
-            case (DataKind.Double, JsonValueKind.Number):
+            case JsonValueKind.Number when node.Kind == DataKind.Double:
                 Real(node, value, sink);
                 break;
+            case JsonValueKind.True or JsonValueKind.False when node.Kind == DataKind.Boolean:
+                sink.Number(value.Kind == JsonValueKind.True ? 1 : 0);
+                break;
+            case JsonValueKind.Object when node.Kind == DataKind.Struct:
+                Properties(node, value, sink);
+                break;
+            case JsonValueKind.Object when node.Kind == DataKind.Map:
+                Entries(node, value, sink);
+                break;
+            case JsonValueKind.Array when node.Kind == DataKind.List:
+                Elements(node, value, sink);
+                break;
+            default:
+                Converted(node, value, sink);
+                break;
+        }
+    }
+
+    /// <summary>Hands over a value that JSON writes in another form than its type has.</summary>
+    private void Converted(Node node, JsonItem value, ValueSink sink)
+    {
+        switch (node.Kind, value.Kind)
+        {
+            case (DataKind.Long, JsonValueKind.Number) when Unscaled(value, 0) is { } whole && sink.TryInteger(whole):
+                break;
             case (DataKind.Double, JsonValueKind.String) when _schema is null
-                && double.TryParse(JsonText.Raw(value), CultureInfo.InvariantCulture, out var unusual):
+                && double.TryParse(value.Content, CultureInfo.InvariantCulture, out var unusual):
                 // Kafka Connect writes NaN and the infinities as strings.
                 sink.Real(unusual);
                 break;
@@ -78,67 +116,63 @@ internal sealed partial class JsonWalker : DatumWalker
                 when PlainJson.TimeOf(PlainJson.TextOf(value)) is { } time:
                 Time(node, value, time, sink);
                 break;
-            case (DataKind.Text, JsonValueKind.String):
-                var text = PlainJson.TextOf(value);
-                sink.Bytes(text);
-                KeepIf(PlainJson.IsReplaced(value, text), node, value);
-                break;
-            case (DataKind.Struct, JsonValueKind.Object):
-                Properties(node, value, sink);
-                break;
-            case (DataKind.List, JsonValueKind.Array):
-                sink.Begin();
-                node.ElementIndex = 0;
-                foreach (var element in value.EnumerateArray())
-                {
-                    Value(node.Nodes[0], element, sink.Part(0));
-                    node.ElementIndex++;
-                }
-
-                sink.End();
-                break;
-            case (DataKind.Map, JsonValueKind.Object):
-                sink.Begin();
-                foreach (var entry in value.EnumerateObject())
-                {
-                    node.Entry = entry;
-                    sink.Part(0).Bytes(PlainJson.Unescape(JsonMarshal.GetRawUtf8PropertyName(entry)));
-                    Value(node.Nodes[1], entry.Value, sink.Part(1));
-                }
-
-                Current = node;
-                sink.End();
-                break;
             default:
                 Unfit(node, value, sink);
                 break;
         }
     }
 
-    private void Unfit(Node node, JsonElement value, ValueSink sink)
+    private void Elements(Node node, JsonItem value, ValueSink sink)
+    {
+        sink.Begin();
+        node.ElementIndex = 0;
+        foreach (var element in value)
+        {
+            Value(node.Nodes[0], element, sink.Part(0));
+            node.ElementIndex++;
+        }
+
+        sink.End();
+    }
+
+    private void Entries(Node node, JsonItem value, ValueSink sink)
+    {
+        sink.Begin();
+        foreach (var entry in value)
+        {
+            node.Entry = entry;
+            sink.Part(0).Bytes(PlainJson.TextOf(entry.Name));
+            Value(node.Nodes[1], entry, sink.Part(1));
+        }
+
+        Current = node;
+        sink.End();
+    }
+
+    private void Unfit(Node node, JsonItem value, ValueSink sink)
     {
         if (_schema is null || (node == _root && node.Kind == DataKind.Struct))
         {
-            sink.Unfit(JsonMarshal.GetRawUtf8Value(value), "the value's type does not match the schema");
+            sink.Unfit(value.Raw, "the value's type does not match the schema");
             return;
         }
 
-        Keep(node, JsonMarshal.GetRawUtf8Value(value), isUnfit: true);
+        Keep(node, value.Raw, isUnfit: true);
         sink.Null();
     }
 
-    private void KeepIf(bool isInexact, Node node, JsonElement value)
+    private void KeepIf(bool isInexact, Node node, JsonItem value)
     {
         if (isInexact)
         {
-            Keep(node, JsonMarshal.GetRawUtf8Value(value));
+            Keep(node, value.Raw);
         }
     }
 
-    private void Real(Node node, JsonElement value, ValueSink sink)
+    private void Real(Node node, JsonItem value, ValueSink sink)
     {
-        var text = JsonMarshal.GetRawUtf8Value(value);
-        var real = double.Parse(text, CultureInfo.InvariantCulture);
+        var text = value.Raw;
+        var real = value.GetDouble();
         if (!double.IsFinite(real))
         {
             Unfit(node, value, sink);
@@ -150,7 +184,7 @@ internal sealed partial class JsonWalker : DatumWalker
         KeepIf((_schema is not null || !text.Contains((byte)'.')) && JsonReals.IsRounded(text, real), node, value);
     }
 
-    private void Time(Node node, JsonElement value, ParsedTime time, ValueSink sink)
+    private void Time(Node node, JsonItem value, ParsedTime time, ValueSink sink)
     {
         var unit = node.Kind == DataKind.Date ? TimeSpan.MicrosecondsPerDay : 1;
         var (whole, remainder) = Math.DivRem(time.Micros, unit);
@@ -158,24 +192,21 @@ internal sealed partial class JsonWalker : DatumWalker
         KeepIf(time.IsCut || remainder != 0, node, value);
     }
 
-    // The last value of a name wins. Properties mostly come in the schema's order, which saves the search.
-    private void Properties(Node node, JsonElement value, ValueSink sink)
+    // The last value of a name wins.
+    private void Properties(Node node, JsonItem value, ValueSink sink)
     {
-        var (found, next) = (node.Found, 0);
-        Array.Clear(found);
-        foreach (var property in value.EnumerateObject())
+        var (found, places, previous) = (node.Found, node.Places, node.Start);
+        found.AsSpan().Clear();
+        foreach (var property in value)
         {
-            var name = JsonMarshal.GetRawUtf8PropertyName(property);
-            var index = next < found.Length && !name.Contains((byte)'\\') && Ascii.Equals(name, node.Nodes[next].Name)
-                ? next
-                : node.Positions.GetValueOrDefault(JsonText.Decode(name), -1);
-            if (index >= 0)
+            if (previous.FindNext(places, property.Name.Content) is { } place)
             {
-                (found[index], next) = (property.Value, index + 1);
+                found[place.Index] = property;
+                previous = place;
             }
-            else if (property.Value.ValueKind != JsonValueKind.Null)
+            else if (property.Kind != JsonValueKind.Null)
             {
-                Keep(node, JsonMarshal.GetRawUtf8Value(property.Value), JsonText.Decode(name));
+                Keep(node, property.Raw, JsonText.Decode(property.Name.Content));
             }
         }
 
@@ -193,12 +224,14 @@ internal sealed partial class JsonWalker : DatumWalker
         public Node[] Nodes => parts;
 
         /// <summary>The entry of the map that is being read.</summary>
-        public JsonProperty Entry { get; set; }
+        public JsonItem Entry { get; set; }
 
-        public Dictionary<string, int> Positions =>
-            field ??= Nodes.Index().ToDictionary(part => part.Item.Name, part => part.Index);
+        public Dictionary<string, MemberPlace> Places =>
+            field ??= Nodes.Index().ToDictionary(part => part.Item.Name, part => new MemberPlace(part.Index));
+
+        public MemberPlace Start => field ??= new(-1);
 
         /// <summary>The value of each property in the object that is being read.</summary>
-        public JsonElement[] Found => field ??= new JsonElement[Nodes.Length];
+        public JsonItem[] Found => field ??= new JsonItem[Nodes.Length];
     }
 }

@@ -89,6 +89,11 @@ internal sealed partial class Pattern(string source, State[] states, int first, 
         while (true)
         {
             var (round, readers, steps) = (++effort.Round, 0, 0);
+            if (waiting == 1 && isAnchored && !isBackward)
+            {
+                steps = ReadStraight(text, ref at, ref pending[0]);
+            }
+
             while (waiting > 0)
             {
                 for (var index = pending[--waiting]; marks[index] != round; index = all[index].Next)
@@ -138,6 +143,22 @@ internal sealed partial class Pattern(string source, State[] states, int first, 
                 pending[waiting++] = first;
             }
         }
+    }
+
+    /// <summary>Reads ASCII while the only state takes it, which needs no lists. Returns the steps.</summary>
+    private int ReadStraight(ReadOnlySpan<char> text, ref int at, ref int state)
+    {
+        var (all, start, end, index) = (states, at, at, state);
+        while (end < text.Length && all[index].Kind == StateKind.Character
+            && char.IsAscii(text[end]) && all[index].Set!.Contains(text[end]))
+        {
+            index = all[index].Next;
+            end++;
+        }
+
+        at = end;
+        state = index;
+        return end - start;
     }
 
     private int Read(ReadOnlySpan<char> text, ref int at)

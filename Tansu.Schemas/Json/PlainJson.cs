@@ -13,10 +13,7 @@ public static class PlainJson
     {
         try
         {
-            var mark = Encoding.UTF8.Preamble;
-            return Utf8.IsValid(text.Span)
-                ? JsonDocument.Parse(text[(text.Span.StartsWith(mark) ? mark.Length : 0)..])
-                : null;
+            return Utf8.IsValid(text.Span) ? JsonDocument.Parse(text[MarkLengthOf(text.Span)..]) : null;
         }
         catch (JsonException)
         {
@@ -24,12 +21,18 @@ public static class PlainJson
         }
     }
 
+    /// <summary>Does the same for each record; undefined unless it is JSON in UTF-8.</summary>
+    public static JsonItem Parse(ReadOnlySpan<byte> text, JsonTree tree) => tree.Parse(text[MarkLengthOf(text)..]);
+
     /// <summary>The UTF-8 of a name or string without its escapes. Half a surrogate pair becomes U+FFFD.</summary>
     public static ReadOnlySpan<byte> Unescape(ReadOnlySpan<byte> raw) =>
         raw.Contains((byte)'\\') ? Encoding.UTF8.GetBytes(JsonText.Decode(raw)) : raw;
 
     /// <summary>The UTF-8 of a string.</summary>
     public static ReadOnlySpan<byte> TextOf(JsonElement text) => Unescape(JsonText.Raw(text));
+
+    /// <inheritdoc cref="TextOf(JsonElement)"/>
+    public static ReadOnlySpan<byte> TextOf(JsonItem text) => text.IsPlain ? text.Content : Unescape(text.Content);
 
     /// <summary>The microseconds since 1970 of a time with its zone as in RFC 3339; null for any other text.</summary>
     public static long? InstantOf(ReadOnlySpan<byte> text) =>
@@ -70,9 +73,11 @@ public static class PlainJson
             : null;
     }
 
-    /// <summary>Whether a string may have lost half a surrogate pair, by its result of <see cref="TextOf"/>.</summary>
-    public static bool IsReplaced(JsonElement value, ReadOnlySpan<byte> text) =>
-        text.Length != JsonText.Raw(value).Length && text.IndexOf("\uFFFD"u8) >= 0;
+    /// <summary>Whether a string may have lost half a surrogate pair, by its UTF-8.</summary>
+    public static bool IsReplaced(JsonItem value, ReadOnlySpan<byte> text) =>
+        !value.IsPlain && text.IndexOf("\uFFFD"u8) >= 0;
+
+    private static int MarkLengthOf(ReadOnlySpan<byte> text) => text.StartsWith("\uFEFF"u8) ? "\uFEFF"u8.Length : 0;
 }
 
 /// <summary>A time as a table stores it.</summary>

@@ -28,11 +28,8 @@ internal enum JsonTypes
 internal sealed record Bound(string Keyword, string Text, double Rounded, ExactNumber Exact, int Side, bool IsExclusive);
 
 /// <summary>The rules for a name that an object's schema mentions.</summary>
-internal sealed class Member(int index)
+internal sealed class Member(int index) : MemberPlace(index)
 {
-    /// <summary>The place among the members of the object's schema.</summary>
-    public int Index => index;
-
     /// <summary>The schema under `properties`.</summary>
     public Rules? Value { get; set; }
 
@@ -116,6 +113,9 @@ internal sealed class Rules(Rules? parent, string step, Resource resource)
     public (int Least, int Most) PropertyCount { get; set; } = (0, int.MaxValue);
 
     public Dictionary<string, Member>? Members { get; set; }
+
+    /// <summary>The place before an object's first member.</summary>
+    public MemberPlace Start => field ??= new(-1);
 
     /// <summary>The members that are required, or that have dependencies.</summary>
     public KeyValuePair<string, Member>[] Demanding { get; set; } = [];

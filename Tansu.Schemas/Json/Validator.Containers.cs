@@ -1,5 +1,4 @@
-using System.Runtime.InteropServices;
-using System.Text.Json;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Json;
 
@@ -7,24 +6,26 @@ internal sealed partial class Validator
 {
     private const int FewMembers = 128;
 
-    private bool FailBelow(JsonProperty property) =>
-        _explains && FailBelow($".{JsonText.Short(JsonText.Decode(JsonMarshal.GetRawUtf8PropertyName(property)))}");
+    private bool FailBelow(JsonItem property) =>
+        _explains && FailBelow($".{JsonText.Short(JsonText.Decode(property.Name.Content))}");
 
-    private bool FitsDiscriminator(byte[] name, Rules constant, JsonElement value)
+    private bool FailBelow(int index) => FailBelow($"[{index}]");
+
+    private bool FitsDiscriminator(byte[] name, Rules constant, JsonItem value)
     {
-        foreach (var property in value.EnumerateObject())
+        foreach (var property in value)
         {
             _effort.Spend(1 + (name.Length >> 6));
-            if (JsonMarshal.GetRawUtf8PropertyName(property).SequenceEqual(name) && !name.Contains((byte)'\\'))
+            if (property.Name.Content.SequenceEqual(name) && !name.Contains((byte)'\\'))
             {
-                return IsAmong(constant.Values!, property.Value, TypeOf(property.Value));
+                return IsAmong(constant.Values!, property, TypeOf(property));
             }
         }
 
         return true;
     }
 
-    private bool FitsObject(Rules rules, JsonElement value, bool[]? seen)
+    private bool FitsObject(Rules rules, JsonItem value, bool[]? seen)
     {
         // Rule out a wrong alternative before the properties that all alternatives share.
         if (!_explains && rules.Discriminator is var (key, constant) && !FitsDiscriminator(key, constant, value))
@@ -34,21 +35,22 @@ internal sealed partial class Validator
 
         var members = rules.Members;
         Span<bool> present = members?.Count > FewMembers ? NewFlags(members.Count) : stackalloc bool[FewMembers];
-        var byName = members?.GetAlternateLookup<ReadOnlySpan<char>>() ?? default;
+        var previous = members is null ? null : rules.Start;
         var count = 0;
-        foreach (var property in value.EnumerateObject())
+        foreach (var property in value)
         {
-            _effort.Spend(StepsPerSchema);
-            var name = JsonMarshal.GetRawUtf8PropertyName(property);
+            var name = property.Name.Content;
+            _effort.Spend(StepsPerSchema + (members is null ? 0 : name.Length >> 2));
             Rules? declared = null;
-            if (members is not null && byName.TryGetValue(Quoted(name)[1..], out var member))
+            if (previous?.FindNext(members!, name) is Member member)
             {
+                previous = member;
                 present[member.Index] = true;
                 declared = member.Value;
             }
 
             var isEvaluated = declared is not null;
-            var fits = declared is null || Fits(declared, property.Value, null);
+            var fits = declared is null || Fits(declared, property, null);
             foreach (var (pattern, matched) in rules.PatternProperties)
             {
                 var text = Quoted(name)[1..];
@@ -58,16 +60,16 @@ internal sealed partial class Validator
                 }
                 else if (fits && pattern.IsMatch(text, _effort))
                 {
-                    (isEvaluated, fits) = (true, Fits(matched, property.Value, null));
+                    (isEvaluated, fits) = (true, Fits(matched, property, null));
                 }
             }
 
             if (!isEvaluated && rules.AdditionalProperties is { } additional)
             {
-                (isEvaluated, fits) = (true, Fits(additional, property.Value, null));
+                (isEvaluated, fits) = (true, Fits(additional, property, null));
             }
 
-            if (!fits || (rules.PropertyNames is { } names && !FitsName(names, name)))
+            if (!fits || (rules.PropertyNames is { } names && !FitsName(names, property.Name)))
             {
                 return FailBelow(property);
             }
@@ -81,14 +83,13 @@ internal sealed partial class Validator
             : FailCount("properties", count, rules.PropertyCount);
     }
 
-    private bool FitsName(Rules rules, ReadOnlySpan<byte> name)
+    private bool FitsName(Rules rules, JsonItem name)
     {
-        _effort.Spend(32L + name.Length);
-        using var text = JsonDocument.Parse((byte[])[(byte)'"', .. name, (byte)'"']);
-        return Fits(rules, text.RootElement, null) || (_explains && Fail($"the name is not allowed: {_problem}"));
+        _effort.Spend(32L + name.Content.Length);
+        return Fits(rules, name, null) || (_explains && Fail($"the name is not allowed: {_problem}"));
     }
 
-    private bool FitsDemands(Rules rules, JsonElement value, ReadOnlySpan<bool> present, bool[]? seen)
+    private bool FitsDemands(Rules rules, JsonItem value, ReadOnlySpan<bool> present, bool[]? seen)
     {
         _effort.Spend(rules.Demanding.Length >> 2);
         foreach (var (name, member) in rules.Demanding)
@@ -122,23 +123,23 @@ internal sealed partial class Validator
         return true;
     }
 
-    private bool FitsArray(Rules rules, JsonElement value, bool[]? seen)
+    private bool FitsArray(Rules rules, JsonItem value, bool[]? seen)
     {
-        if (!IsWithin(value.GetArrayLength(), rules.ItemCount))
+        if (!IsWithin(value.Count, rules.ItemCount))
         {
-            return FailCount("items", value.GetArrayLength(), rules.ItemCount);
+            return FailCount("items", value.Count, rules.ItemCount);
         }
 
         var (index, contained) = (0, 0);
         var distinct = rules.HasUniqueItems ? new HashSet<string>() : null;
-        foreach (var item in value.EnumerateArray())
+        foreach (var item in value)
         {
             _effort.Spend(1);
             var declared = index < rules.PrefixItems.Length ? rules.PrefixItems[index] : rules.Items;
             if ((declared is not null && !Fits(declared, item, null))
                 || (distinct?.Add(PaidKeyOf(item)) == false && !Fail("an earlier item is equal, but items must be unique")))
             {
-                return _explains && FailBelow($"[{index}]");
+                return _explains && FailBelow(index);
             }
 
             var isContained = rules.Contains is { } wanted && Try(wanted, item, null) != false;
@@ -152,15 +153,15 @@ internal sealed partial class Validator
     }
 
     /// <summary>Checks the properties or items that no keyword has evaluated. Then all count as evaluated.</summary>
-    private bool FitsRest(Rules rest, JsonElement value, bool[] own, bool[]? seen)
+    private bool FitsRest(Rules rest, JsonItem value, bool[] own, bool[]? seen)
     {
         _effort.Spend(own.Length);
         var index = 0;
-        if (value.ValueKind == JsonValueKind.Object)
+        if (TypeOf(value) == JsonTypes.Object)
         {
-            foreach (var property in value.EnumerateObject())
+            foreach (var property in value)
             {
-                if (!own[index++] && !Fits(rest, property.Value, null))
+                if (!own[index++] && !Fits(rest, property, null))
                 {
                     return FailBelow(property);
                 }
@@ -168,11 +169,11 @@ internal sealed partial class Validator
         }
         else
         {
-            foreach (var item in value.EnumerateArray())
+            foreach (var item in value)
             {
                 if (!own[index++] && !Fits(rest, item, null))
                 {
-                    return _explains && FailBelow($"[{index - 1}]");
+                    return _explains && FailBelow(index - 1);
                 }
             }
         }

@@ -1,6 +1,6 @@
-using System.Globalization;
-using System.Runtime.InteropServices;
+using System.Text;
 using System.Text.Json;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Json;
 
@@ -52,9 +52,9 @@ internal sealed partial class Validator
         Math.Min(MaxStepsForAlternatives, (long)StepsPerAlternative * alternatives * datumBytes);
 
     /// <inheritdoc cref="Schema.Validate"/>
-    public static (string? Problem, string? Unchecked) Validate(Rules rules, int alternatives, JsonElement value)
+    public static (string? Problem, string? Unchecked) Validate(Rules rules, int alternatives, JsonItem value)
     {
-        var (validator, length) = (_ofThread ??= new(), JsonMarshal.GetRawUtf8Value(value).Length);
+        var (validator, length) = (_ofThread ??= new(), value.Raw.Length);
         validator._effort.Steps = StepsPerDatum + ((long)StepsPerByte * length) + ExtraSteps(alternatives, length);
         (validator._nesting, validator._explains) = (0, true);
         try
@@ -84,7 +84,7 @@ internal sealed partial class Validator
         : $"Tansu cannot run the pattern {JsonText.Short(pattern.Source)} of {place.Location}"
             + $" on more than {pattern.MaxLength} characters";
 
-    private static JsonTypes TypeOf(JsonElement value) => value.ValueKind switch
+    private static JsonTypes TypeOf(JsonItem value) => value.Kind switch
     {
         JsonValueKind.Object => JsonTypes.Object,
         JsonValueKind.Array => JsonTypes.Array,
@@ -96,6 +96,9 @@ internal sealed partial class Validator
 
     private static bool IsWithin(int count, (int Least, int Most) range) => count >= range.Least && count <= range.Most;
 
+    private static SchemaException TooDeep() =>
+        new($"more than {MaxNesting} schemas are nested: check for a circular $ref");
+
     private bool Fail(string problem)
     {
         (_path, _problem) = ("", problem);
@@ -104,6 +107,14 @@ internal sealed partial class Validator
 
     private bool FailCount(string what, int count, (int Least, int Most) range) => _explains && Fail(
         $"the number of {what} is {count}, but must be {(count < range.Least ? $"at least {range.Least}" : $"at most {range.Most}")}");
+
+    // Messages are built apart from the checks, whose stack frames would otherwise be cleared for each value.
+    private bool FailType(Rules rules, JsonTypes type) => Fail(rules.Types == JsonTypes.None
+        ? "the schema does not allow it"
+        : $"expected {Rules.NameOf(rules.Types)}, found {Rules.NameOf(type)}");
+
+    private bool FailValue(HashSet<string> values) => Fail(
+        $"expected one of [{string.Join(", ", values.Take(8).Select(Rules.Show))}{(values.Count > 8 ? ", ..." : "")}]");
 
     /// <summary>Adds a step to the path of a failure inside a value.</summary>
     private bool FailBelow(string step)
@@ -121,35 +132,36 @@ internal sealed partial class Validator
         return buffer.AsSpan(0, 1 + JsonText.Decode(raw, buffer.AsSpan(1)).Length);
     }
 
-    private string PaidKeyOf(JsonElement value)
+    private string PaidKeyOf(JsonItem value)
     {
-        _effort.Spend(4L * JsonMarshal.GetRawUtf8Value(value).Length);
-        return KeyOf(value);
+        _effort.Spend(4L * value.Raw.Length);
+        return value.Kind == JsonValueKind.String
+            ? $"\"{JsonText.Decode(value.Content)}"
+            : JsonText.Of(value, JsonForm.Comparable);
     }
 
-    private bool Fits(Rules rules, JsonElement value, bool[]? seen)
+    private bool Fits(Rules rules, JsonItem value, bool[]? seen)
     {
         _effort.Spend(StepsPerSchema);
         var type = TypeOf(value);
         if ((rules.Types & type) == 0 || ((rules.Types & type) == JsonTypes.Integer && !IsInteger(value, rules.Resource.Draft)))
         {
-            return _explains && Fail(
-                rules.Types == JsonTypes.None ? "the schema does not allow it" : $"expected {Rules.NameOf(rules.Types)}, found {Rules.NameOf(type)}");
+            return _explains && FailType(rules, type);
         }
 
         if (rules.Values is { } values && !IsAmong(values, value, type))
         {
-            return _explains && Fail($"expected one of [{string.Join(", ", values.Take(8).Select(Rules.Show))}{(values.Count > 8 ? ", ..." : "")}]");
+            return _explains && FailValue(values);
         }
 
-        if (!rules.Combines && (rules.Described & type) == 0)
-        {
-            return true;
-        }
+        return (!rules.Combines && (rules.Described & type) == 0) || FitsKeywords(rules, value, type, seen);
+    }
 
+    private bool FitsKeywords(Rules rules, JsonItem value, JsonTypes type, bool[]? seen)
+    {
         if (++_nesting > MaxNesting)
         {
-            throw new SchemaException($"more than {MaxNesting} schemas are nested: check for a circular $ref");
+            throw TooDeep();
         }
 
         var enters = rules.Resource.DynamicAnchors.Count > 0;
@@ -159,7 +171,7 @@ internal sealed partial class Validator
         }
 
         var rest = type == JsonTypes.Object ? rules.UnevaluatedProperties : type == JsonTypes.Array ? rules.UnevaluatedItems : null;
-        var own = rest is null ? seen : NewFlags(type == JsonTypes.Object ? value.GetPropertyCount() : value.GetArrayLength());
+        var own = rest is null ? seen : NewFlags(value.Count);
         var fits = (rules.Described & type) switch
         {
             JsonTypes.Object => FitsObject(rules, value, own),
@@ -184,25 +196,27 @@ internal sealed partial class Validator
         return new bool[count];
     }
 
-    private bool IsAmong(HashSet<string> values, JsonElement value, JsonTypes type) => type == JsonTypes.String
-        ? values.GetAlternateLookup<ReadOnlySpan<char>>().Contains(Quoted(JsonText.Raw(value)))
+    private bool IsAmong(HashSet<string> values, JsonItem value, JsonTypes type) => type == JsonTypes.String
+        ? values.GetAlternateLookup<ReadOnlySpan<char>>().Contains(Quoted(value.Content))
         : values.Contains(PaidKeyOf(value));
 
-    private bool IsInteger(JsonElement number, int draft)
+    private bool IsInteger(JsonItem number, int draft)
     {
-        var text = JsonMarshal.GetRawUtf8Value(number);
+        var text = number.Raw;
         _effort.Spend(text.Length >> 2);
-        return !text.ContainsAny((byte)'.', (byte)'e', (byte)'E') || (draft > 4 && ExactNumber.Of(text).Exponent >= 0);
+        return number.IsPlain || (draft > 4 && ExactNumber.Of(text).Exponent >= 0);
     }
 
-    private bool FitsNumber(Rules rules, JsonElement number)
+    private bool FitsNumber(Rules rules, JsonItem number)
     {
-        var text = JsonMarshal.GetRawUtf8Value(number);
+        var text = number.Raw;
         _effort.Spend(8L + text.Length);
-        var rounded = double.Parse(text, NumberStyles.Float, CultureInfo.InvariantCulture);
+        var rounded = number.GetDouble();
         foreach (var bound in rules.Bounds)
         {
-            var order = rounded == bound.Rounded ? ExactNumber.Of(text).CompareTo(bound.Exact) : rounded.CompareTo(bound.Rounded);
+            var order = rounded != bound.Rounded ? rounded.CompareTo(bound.Rounded)
+                : Ascii.Equals(text, bound.Text) ? 0
+                : ExactNumber.Of(text).CompareTo(bound.Exact);
             if (order == 0 ? bound.IsExclusive : Math.Sign(order) != bound.Side)
             {
                 var relation = bound.Side > 0 ? (bound.IsExclusive ? "above" : "at least") : (bound.IsExclusive ? "below" : "at most");
@@ -214,9 +228,9 @@ internal sealed partial class Validator
             || (_explains && Fail($"the number must be a multiple of {divisor.Text}"));
     }
 
-    private bool FitsString(Rules rules, JsonElement value)
+    private bool FitsString(Rules rules, JsonItem value)
     {
-        var text = Quoted(JsonText.Raw(value))[1..];
+        var text = Quoted(value.Content)[1..];
         var length = text.Length;
         for (var index = text.IndexOfAnyInRange('\uD800', '\uDBFF'); index >= 0 && index < text.Length - 1; index++)
         {
@@ -244,7 +258,7 @@ internal sealed partial class Validator
     }
 
     /// <summary>Checks a value against a schema that it need not fit; null if it fits only by an assumption.</summary>
-    private bool? Try(Rules rules, JsonElement value, bool[]? seen)
+    private bool? Try(Rules rules, JsonItem value, bool[]? seen)
     {
         var (explains, assumed, own) = (_explains, _assumed, seen is null ? null : NewFlags(seen.Length));
         var hasSkipped = _hasSkipped;
@@ -261,7 +275,7 @@ internal sealed partial class Validator
         return isSure ? fits : null;
     }
 
-    private bool FitsCombination(Rules rules, JsonElement value, bool[]? seen)
+    private bool FitsCombination(Rules rules, JsonItem value, bool[]? seen)
     {
         if (rules.UnknownReference is not null)
         {
@@ -306,7 +320,7 @@ internal sealed partial class Validator
         return null;
     }
 
-    private bool FitsChoice(Rules[] choices, JsonElement value, bool[]? seen, bool isExclusive)
+    private bool FitsChoice(Rules[] choices, JsonItem value, bool[]? seen, bool isExclusive)
     {
         Rules? fitting = null;
         var mayFit = false;
@@ -335,7 +349,7 @@ internal sealed partial class Validator
     }
 
     // An optional field is a choice between null and one schema, which can say more than the choice.
-    private bool FailChoice(Rules[] choices, JsonElement value, bool isExclusive) =>
+    private bool FailChoice(Rules[] choices, JsonItem value, bool isExclusive) =>
         Array.FindAll(choices, choice => ((choice.Reference ?? choice).Types & TypeOf(value)) != 0) is [var only]
             ? Fits(only, value, null)
             : Fail($"the value matches none of the {choices.Length} schemas of {(isExclusive ? "oneOf" : "anyOf")}");

@@ -26,6 +26,7 @@ public abstract class DatumWalker
     private Dictionary<DataType, DataType>? _parents;
     private ExcludedPaths? _excluded;
     private ExcludingSink? _filter;
+    private JsonItem _parsed;
 
     private protected DatumWalker()
     {
@@ -39,6 +40,9 @@ public abstract class DatumWalker
 
     /// <summary>The values of the last datum that the sink did not get, or not exactly.</summary>
     public RestValues Rest => Reader._rest;
+
+    /// <summary>The next datum as JSON, if the caller has parsed it. Set it for every datum, or for none.</summary>
+    public JsonItem Parsed { get => Reader._parsed; set => Reader._parsed = value; }
 
     /// <summary>The struct that becomes the row, if Connect's logical types apply to the values; else null.</summary>
     internal DataType? ConnectRow { get; set; }

@@ -170,9 +170,16 @@ public static class Written
         : "." + nanos.ToString("D9", Invariant)[..(nanos % 1_000_000 == 0 ? 3 : nanos % 1000 == 0 ? 6 : 9)];
 
     /// <summary>Reads up to nine digits. No digits are 0, and any other text is -1.</summary>
-    private static int WholeOf(ReadOnlySpan<char> digits) => digits.IsEmpty ? 0
-        : digits.ContainsAnyExceptInRange('0', '9') ? -1
-        : int.Parse(digits, NumberStyles.None, Invariant);
+    private static int WholeOf(ReadOnlySpan<char> digits)
+    {
+        var whole = 0;
+        foreach (var digit in digits)
+        {
+            whole = whole >= 0 && char.IsAsciiDigit(digit) ? (10 * whole) + digit - '0' : -1;
+        }
+
+        return whole;
+    }
 
     /// <summary>The seconds since midnight; null unless the digits are a time of day.</summary>
     private static int? SecondsOf(ReadOnlySpan<char> hour, ReadOnlySpan<char> minute, ReadOnlySpan<char> second) =>

@@ -8,6 +8,7 @@ let tests =
         AvroTests.tests
         JsonTests.tests
         JsonFuzz.tests
+        JsonTrees.tests
         JsonSuite.tests
         ProtobufTests.tests
         WrittenValues.tests
