@@ -82,17 +82,7 @@ internal sealed class Leaf(Column column, Group parent, Meter meter) : Slot(colu
 
     public override void Null() => AddLevel(Repetition, NullLevel());
 
-    public override void Number(long value)
-    {
-        meter.Take(sizeof(long));
-        AddLevel(Repetition, Level);
-        if (ValueCount == _numbers.Length)
-        {
-            Grow(ref _numbers, ValueCount + 1);
-        }
-
-        _numbers[ValueCount++] = value;
-    }
+    public override void Number(long value) => AddValue(value, bytes: 0);
 
     public override bool TryInteger(Int128 value)
     {
@@ -110,14 +100,13 @@ internal sealed class Leaf(Column column, Group parent, Meter meter) : Slot(colu
         return fits;
     }
 
-    public override void Real(double value) => Number(BitConverter.DoubleToInt64Bits(value));
+    public override void Real(double value) => AddValue(BitConverter.DoubleToInt64Bits(value), bytes: 0);
 
     public override void Unscaled(Int128 value) => Bytes(MemoryMarshal.AsBytes(new ReadOnlySpan<Int128>(in value)));
 
     public override void Bytes(ReadOnlySpan<byte> value)
     {
-        meter.Take(value.Length);
-        Number(_length + value.Length);
+        AddValue(_length + value.Length, value.Length);
         if (value.Length > _bytes.Length - _length)
         {
             Grow(ref _bytes, _length + value.Length);
@@ -128,9 +117,9 @@ internal sealed class Leaf(Column column, Group parent, Meter meter) : Slot(colu
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public void AddLevel(int repetition, int level)
+    public void AddLevel(int repetition, int level, int valueBytes = 0)
     {
-        meter.Take(Depth == 0 ? 1 : 2);
+        meter.Take(valueBytes + (Depth == 0 ? 1 : 2));
         if (_levelCount == _levels.Length)
         {
             GrowLevels();
@@ -206,6 +195,18 @@ internal sealed class Leaf(Column column, Group parent, Meter meter) : Slot(colu
     private Comparison<int> Order => field ??= HasBytes
         ? (left, right) => BytesAt(left).SequenceCompareTo(BytesAt(right))
         : (left, right) => _numbers[left].CompareTo(_numbers[right]);
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void AddValue(long number, int bytes)
+    {
+        AddLevel(Repetition, Level, sizeof(long) + bytes);
+        if (ValueCount == _numbers.Length)
+        {
+            Grow(ref _numbers, ValueCount + 1);
+        }
+
+        _numbers[ValueCount++] = number;
+    }
 
     private void GrowLevels()
     {

@@ -19,9 +19,19 @@ internal sealed class Bounds(int maxBytes)
     public long Bytes { get; set; }
 
     /// <summary>Adds a row group, and writes its statistics.</summary>
-    public void Add(Leaf leaf, ThriftWriter thrift, int field)
+    /// <param name="leaf">The values.</param>
+    /// <param name="distinct">The position of each distinct value; empty if they are unknown.</param>
+    /// <param name="thrift">Gets the statistics.</param>
+    /// <param name="field">The number of their field.</param>
+    public void Add(Leaf leaf, ReadOnlySpan<int> distinct, ThriftWriter thrift, int field)
     {
-        var (least, most, nans) = Extremes(leaf);
+        var (least, most, nans) = leaf.Column.Kind switch
+        {
+            _ when leaf.ValueCount == 0 => (-1, -1, 0),
+            DataKind.Text or DataKind.Bytes => ExtremesOfBytes(leaf, distinct),
+            DataKind.Float or DataKind.Double or DataKind.Decimal => ExtremesOfFractions(leaf),
+            _ => ExtremesOf(leaf.Numbers),
+        };
         var nulls = leaf.Levels.Length - leaf.ValueCount;
         (_nulls, _nans) = (_nulls + nulls, _nans + nans);
         thrift.Begin(field).Int64(3, nulls);
@@ -57,17 +67,23 @@ internal sealed class Bounds(int maxBytes)
         : ((IComparable)left).CompareTo(right);
 
     /// <summary>The positions of the least and the greatest value, or -1, and the number of NaNs.</summary>
-    private static (int Least, int Most, int NaNs) Extremes(Leaf leaf)
+    private static (int Least, int Most, int NaNs) ExtremesOf(ReadOnlySpan<long> numbers)
     {
-        var numbers = leaf.Numbers;
-        var (least, most, nans) = (-1, -1, 0);
-        var (kind, isReal) = (leaf.Column.Kind, leaf.Column.Kind is DataKind.Float or DataKind.Double);
-        if (kind is DataKind.Text or DataKind.Bytes && !numbers.IsEmpty)
+        var (least, most) = (numbers[0], numbers[0]);
+        foreach (var number in numbers)
         {
-            return ExtremesOfBytes(leaf);
+            least = Math.Min(least, number);
+            most = Math.Max(most, number);
         }
 
-        for (var index = 0; index < numbers.Length; index++)
+        return (numbers.IndexOf(least), numbers.LastIndexOf(most), 0);
+    }
+
+    private static (int Least, int Most, int NaNs) ExtremesOfFractions(Leaf leaf)
+    {
+        var (least, most, nans) = (-1, -1, 0);
+        var isReal = leaf.Column.Kind != DataKind.Decimal;
+        for (var index = 0; index < leaf.ValueCount; index++)
         {
             if (isReal && double.IsNaN(leaf.RealAt(index)))
             {
@@ -82,27 +98,23 @@ internal sealed class Bounds(int maxBytes)
                 least = leaf.RealAt(index) < leaf.RealAt(least) ? index : least;
                 most = leaf.RealAt(index) > leaf.RealAt(most) ? index : most;
             }
-            else if (kind == DataKind.Decimal)
+            else
             {
                 least = leaf.UnscaledAt(index) < leaf.UnscaledAt(least) ? index : least;
                 most = leaf.UnscaledAt(index) > leaf.UnscaledAt(most) ? index : most;
-            }
-            else
-            {
-                least = numbers[index] < numbers[least] ? index : least;
-                most = numbers[index] > numbers[most] ? index : most;
             }
         }
 
         return (least, most, nans);
     }
 
-    private static (int Least, int Most, int NaNs) ExtremesOfBytes(Leaf leaf)
+    private static (int Least, int Most, int NaNs) ExtremesOfBytes(Leaf leaf, ReadOnlySpan<int> distinct)
     {
         var (least, most) = (0, 0);
         ReadOnlySpan<byte> lower = leaf.BytesAt(0), upper = lower;
-        for (var index = 1; index < leaf.ValueCount; index++)
+        for (var step = 1; step < (distinct.IsEmpty ? leaf.ValueCount : distinct.Length); step++)
         {
+            var index = distinct.IsEmpty ? step : distinct[step];
             var value = leaf.BytesAt(index);
             if (value.SequenceCompareTo(lower) < 0)
             {

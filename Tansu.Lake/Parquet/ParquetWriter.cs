@@ -100,10 +100,11 @@ public sealed class ParquetWriter : IDisposable
     {
         var levels = leaf.Levels;
         var end = Math.Min(levels.Length, start + PageLevels);
-        if (leaf.HasBytes)
+        var ends = leaf.Numbers;
+        var limit = (value == 0 ? 0 : ends[value - 1]) + PageBytes;
+        if (leaf.HasBytes && !ends.IsEmpty && ends[^1] >= limit)
         {
-            var ends = leaf.Numbers;
-            var (limit, most) = ((value == 0 ? 0 : ends[value - 1]) + PageBytes, end);
+            var most = end;
             for (end = start; end < most;)
             {
                 if (levels[end++] == leaf.Level && ends[value++] >= limit)
@@ -154,7 +155,7 @@ public sealed class ParquetWriter : IDisposable
             _groups.Int64(11, start);
         }
 
-        bounds.Add(leaf, _groups, 12);
+        bounds.Add(leaf, hasDictionary ? _dictionary.Entries : [], _groups, 12);
         _groups.End().End();
     }
 

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using Tansu.Lake.Columns;
 using Tansu.Schemas.Values;
 
@@ -11,7 +12,7 @@ internal sealed class ValueDictionary
     /// <summary>The search ends if this many values are nearly all distinct.</summary>
     private const int Sample = 1024;
 
-    /// <summary>A random factor, so that clients cannot choose numbers that collide.</summary>
+    /// <summary>A random factor, so that clients cannot choose values that collide.</summary>
     private readonly long _factor = Random.Shared.NextInt64() | 1;
 
     /// <summary>An open hash table with each entry's number plus one.</summary>
@@ -68,10 +69,22 @@ internal sealed class ValueDictionary
         return true;
     }
 
-    private static long HashOf(ReadOnlySpan<byte> value)
+    private long HashOf(ReadOnlySpan<byte> value)
     {
-        var hash = default(HashCode);
-        hash.AddBytes(value);
-        return hash.ToHashCode();
+        var hash = (ulong)(_factor + value.Length);
+        for (; value.Length >= sizeof(ulong); value = value[sizeof(ulong)..])
+        {
+            hash = Mix(hash ^ BinaryPrimitives.ReadUInt64LittleEndian(value));
+        }
+
+        var rest = 0UL;
+        foreach (var letter in value)
+        {
+            rest = (rest << 8) | letter;
+        }
+
+        return (long)Mix(hash ^ rest);
     }
+
+    private ulong Mix(ulong word) => Math.BigMul(word, (ulong)_factor, out var low) ^ low;
 }
