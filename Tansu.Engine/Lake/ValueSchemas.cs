@@ -185,13 +185,12 @@ internal sealed class ValueSchemas
             ? new WorkTooLargeException("The value", _registry.Work.StepBytes).Message
             : null;
 
-    private async ValueTask<(Schema? Schema, string? Problem)> FindAsync(int id, Guid? guid, bool isKey = false)
-    {
-        if (_known.TryGetValue((id, guid, isKey), out var known))
-        {
-            return known;
-        }
+    private ValueTask<(Schema? Schema, string? Problem)> FindAsync(int id, Guid? guid, bool isKey = false) =>
+        _known.TryGetValue((id, guid, isKey), out var known) ? new(known) : LoadAsync(id, guid, isKey);
 
+    private async ValueTask<(Schema? Schema, string? Problem)> LoadAsync(int id, Guid? guid, bool isKey)
+    {
+        (Schema? Schema, string? Problem) known;
         if (_known.Count >= MostKnown || _knownBytes > _registry.Work.StepBytes / 4)
         {
             _known.Clear();

@@ -70,6 +70,21 @@ public sealed class ChangeSource
         ? new Struct(Array.ConvertAll(type.Parts, part => SinkOf(part, SourceNames, 0)))
         : SinkOf(type, EventNames, SourceNames.Length);
 
+    /// <summary>Most names of an event are unused, and differ from the others in length or first letter.</summary>
+    private static int IndexOf(ReadOnlySpan<byte> name, string[] names)
+    {
+        for (var index = 0; index < names.Length; index++)
+        {
+            if (names[index] is var known && name.Length == known.Length && name[0] == known[0]
+                && Ascii.Equals(name, known))
+            {
+                return index;
+            }
+        }
+
+        return -1;
+    }
+
     private UnusedSink SinkOf(DataType type, string[] names, int first) =>
         type.Kind != DataKind.Bytes && Array.IndexOf(names, type.Name) is >= 0 and var index
             ? _values[first + index]
@@ -84,14 +99,9 @@ public sealed class ChangeSource
 
         foreach (var member in parent)
         {
-            var name = member.Name.Content;
-            for (var index = 0; index < names.Length; index++)
+            if (IndexOf(member.Name.Content, names) is >= 0 and var index)
             {
-                if (name.Length == names[index].Length && Ascii.Equals(name, names[index]))
-                {
-                    _values[first + index].Read(member);
-                    break;
-                }
+                _values[first + index].Read(member);
             }
         }
     }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.CompilerServices;
 using System.Text;
 
 namespace Tansu.Schemas.Json;
@@ -16,8 +17,7 @@ internal sealed class CharacterSet
     private readonly uint _categories;
     private readonly bool _isNegated;
     private readonly bool _ignoresCase;
-    private readonly ulong _below64;
-    private readonly ulong _below128;
+    private readonly InlineArray2<ulong> _asciiBits;
 
     /// <summary>Creates the set of some ranges and categories, or of all other code points.</summary>
     public CharacterSet(
@@ -38,10 +38,9 @@ internal sealed class CharacterSet
         }
 
         (_ranges, _categories, _isNegated, _ignoresCase) = ([.. merged], categories, isNegated, ignoresCase);
-        for (var point = 0; point < 64; point++)
+        for (var point = 0; point < 128; point++)
         {
-            _below64 |= Search(point) ? 1UL << point : 0;
-            _below128 |= Search(point + 64) ? 1UL << point : 0;
+            _asciiBits[point >> 6] |= Search(point) ? 1UL << point : 0;
         }
     }
 
@@ -71,7 +70,7 @@ internal sealed class CharacterSet
         return bits;
     }
 
-    public bool Contains(int point) => point < 128 ? (((point < 64 ? _below64 : _below128) >> point) & 1) != 0 : Search(point);
+    public bool Contains(int point) => point < 128 ? ((_asciiBits[point >> 6] >> point) & 1) != 0 : Search(point);
 
     private bool Search(int point) => _isNegated != (IsListed(point)
         || (_ignoresCase && Rune.TryCreate(point, out var letter)

@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Tansu.Schemas.Json;
 
 /// <summary>The steps that a check may still take, and its working memory. For one thread at a time.</summary>
@@ -20,6 +22,7 @@ internal sealed class Effort
 
     /// <summary>Counts steps.</summary>
     /// <exception cref="SchemaException">The steps are used up.</exception>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void Spend(long steps)
     {
         if ((Steps -= steps) < 0)

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Buffers.Text;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
@@ -64,7 +65,7 @@ internal static class JsonText
             var letter = (char)raw[escape + 1];
             buffer[length++] = letter switch
             {
-                'u' => (char)ushort.Parse(raw.Slice(escape + 2, 4), NumberStyles.HexNumber, CultureInfo.InvariantCulture),
+                'u' => Utf8Parser.TryParse(raw.Slice(escape + 2, 4), out ushort code, out _, 'x') ? (char)code : letter,
                 'b' => '\b',
                 'f' => '\f',
                 'n' => '\n',

@@ -8,6 +8,8 @@ namespace Tansu.Schemas.Json;
 /// <summary>Reads a client's JSON that has no schema. No input makes these methods throw.</summary>
 public static class PlainJson
 {
+    private const int ShortTextBytes = 256;
+
     /// <summary>Parses a text, which may begin with a byte order mark; null unless it is JSON in UTF-8.</summary>
     public static JsonDocument? Parse(ReadOnlyMemory<byte> text)
     {
@@ -25,8 +27,17 @@ public static class PlainJson
     public static JsonItem Parse(ReadOnlySpan<byte> text, JsonTree tree) => tree.Parse(text[MarkLengthOf(text)..]);
 
     /// <summary>The UTF-8 of a name or string without its escapes. Half a surrogate pair becomes U+FFFD.</summary>
-    public static ReadOnlySpan<byte> Unescape(ReadOnlySpan<byte> raw) =>
-        raw.Contains((byte)'\\') ? Encoding.UTF8.GetBytes(JsonText.Decode(raw)) : raw;
+    public static ReadOnlySpan<byte> Unescape(ReadOnlySpan<byte> raw)
+    {
+        if (!raw.Contains((byte)'\\'))
+        {
+            return raw;
+        }
+
+        var letters = raw.Length <= ShortTextBytes ? stackalloc char[ShortTextBytes] : new char[raw.Length];
+        var text = new byte[raw.Length];
+        return text.AsSpan(0, Encoding.UTF8.GetBytes(JsonText.Decode(raw, letters), text));
+    }
 
     /// <summary>The UTF-8 of a string.</summary>
     public static ReadOnlySpan<byte> TextOf(JsonElement text) => Unescape(JsonText.Raw(text));

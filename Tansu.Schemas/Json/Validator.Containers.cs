@@ -104,7 +104,7 @@ internal sealed partial class Validator
                 continue;
             }
 
-            foreach (var needed in member.Needs ?? [])
+            foreach (var needed in member.Needs.AsSpan())
             {
                 _effort.Spend(1 + (needed.Length >> 3));
                 if (!present[rules.Members![needed].Index])

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
 using Tansu.Schemas.Values;
@@ -47,6 +48,13 @@ internal sealed partial class Validator
     /// <summary>Whether the value is assumed to keep a pattern that Tansu cannot run on any text.</summary>
     private bool _hasSkipped;
 
+    /// <summary>The type of each <see cref="JsonValueKind"/>.</summary>
+    private static ReadOnlySpan<JsonTypes> TypesOfKinds =>
+    [
+        JsonTypes.None, JsonTypes.Object, JsonTypes.Array, JsonTypes.String, JsonTypes.Number,
+        JsonTypes.Boolean, JsonTypes.Boolean, JsonTypes.Null,
+    ];
+
     /// <summary>The further steps for a datum, since each alternative may read it again.</summary>
     public static long ExtraSteps(int alternatives, int datumBytes) =>
         Math.Min(MaxStepsForAlternatives, (long)StepsPerAlternative * alternatives * datumBytes);
@@ -84,15 +92,7 @@ internal sealed partial class Validator
         : $"Tansu cannot run the pattern {JsonText.Short(pattern.Source)} of {place.Location}"
             + $" on more than {pattern.MaxLength} characters";
 
-    private static JsonTypes TypeOf(JsonItem value) => value.Kind switch
-    {
-        JsonValueKind.Object => JsonTypes.Object,
-        JsonValueKind.Array => JsonTypes.Array,
-        JsonValueKind.String => JsonTypes.String,
-        JsonValueKind.Number => JsonTypes.Number,
-        JsonValueKind.Null => JsonTypes.Null,
-        _ => JsonTypes.Boolean,
-    };
+    private static JsonTypes TypeOf(JsonItem value) => TypesOfKinds[(int)value.Kind];
 
     private static bool IsWithin(int count, (int Least, int Most) range) => count >= range.Least && count <= range.Most;
 
@@ -144,7 +144,7 @@ internal sealed partial class Validator
     {
         _effort.Spend(StepsPerSchema);
         var type = TypeOf(value);
-        if ((rules.Types & type) == 0 || ((rules.Types & type) == JsonTypes.Integer && !IsInteger(value, rules.Resource.Draft)))
+        if ((rules.Types & type) == 0 || ((rules.Types & type) == JsonTypes.Integer && !IsInteger(value, rules)))
         {
             return _explains && FailType(rules, type);
         }
@@ -200,11 +200,13 @@ internal sealed partial class Validator
         ? values.GetAlternateLookup<ReadOnlySpan<char>>().Contains(Quoted(value.Content))
         : values.Contains(PaidKeyOf(value));
 
-    private bool IsInteger(JsonItem number, int draft)
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private bool IsInteger(JsonItem number, Rules rules)
     {
-        var text = number.Raw;
-        _effort.Spend(text.Length >> 2);
-        return number.IsPlain || (draft > 4 && ExactNumber.Of(text).Exponent >= 0);
+        _effort.Spend(number.Raw.Length >> 2);
+        return number.IsPlain || (rules.Resource.Draft > 4 && IsWhole(number));
+
+        static bool IsWhole(JsonItem number) => ExactNumber.Of(number.Raw).Exponent >= 0;
     }
 
     private bool FitsNumber(Rules rules, JsonItem number)
@@ -219,14 +221,23 @@ internal sealed partial class Validator
                 : ExactNumber.Of(text).CompareTo(bound.Exact);
             if (order == 0 ? bound.IsExclusive : Math.Sign(order) != bound.Side)
             {
-                var relation = bound.Side > 0 ? (bound.IsExclusive ? "above" : "at least") : (bound.IsExclusive ? "below" : "at most");
-                return _explains && Fail($"the number must be {relation} {bound.Text}");
+                return _explains && FailBound(bound);
             }
         }
 
-        return rules.Divisor is not { } divisor || ExactNumber.Of(text).IsMultipleOf(divisor.Exact)
-            || (_explains && Fail($"the number must be a multiple of {divisor.Text}"));
+        return rules.Divisor is not { } divisor || IsMultiple(number, divisor);
     }
+
+    private bool FailBound(Bound bound)
+    {
+        var relation = bound.Side > 0
+            ? (bound.IsExclusive ? "above" : "at least")
+            : (bound.IsExclusive ? "below" : "at most");
+        return Fail($"the number must be {relation} {bound.Text}");
+    }
+
+    private bool IsMultiple(JsonItem number, Bound divisor) => ExactNumber.Of(number.Raw).IsMultipleOf(divisor.Exact)
+        || (_explains && Fail($"the number must be a multiple of {divisor.Text}"));
 
     private bool FitsString(Rules rules, JsonItem value)
     {

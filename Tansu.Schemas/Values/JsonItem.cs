@@ -18,7 +18,11 @@ public readonly struct JsonItem
     }
 
     /// <summary>The kind.</summary>
-    public JsonValueKind Kind => _tree is null ? JsonValueKind.Undefined : Token.Kind;
+    public JsonValueKind Kind
+    {
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        get => _tree is null ? JsonValueKind.Undefined : Token.Kind;
+    }
 
     /// <summary>Whether a string has no escape, or a number has neither a point nor an exponent.</summary>
     public bool IsPlain => Token.IsPlain;
