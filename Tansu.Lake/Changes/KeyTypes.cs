@@ -23,10 +23,10 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
     /// <summary>The marks of tables that name types, of changed fields, and of keys that may have collided.</summary>
     private const string ApartMark = Prefix + "apart", ChangedMark = Prefix + "changed", MixedMark = Prefix + "mixed";
 
-    /// <summary>The marks with hashes of the plain type's name, and of the first name of the key subject's type.</summary>
+    /// <summary>The marks with hashes of the plain type's name, and of the key subject's first name.</summary>
     private const string PlainMark = Prefix + "plain", OwnMark = Prefix + "own";
 
-    /// <summary>The marks of a field of a type's first version: no key has had a value in it, or some key has.</summary>
+    /// <summary>The marks of the fields of a type's first version, by whether a key has had a value there.</summary>
     private const long Unused = 1, Used = 2;
 
     /// <summary>Limits the metadata that a producer can add. A type has two marks, and one for each field.</summary>
@@ -44,8 +44,8 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
     /// <summary>The last key's shape, whether it has its type's first fields, and a hash of its type.</summary>
     private (KeyShape? Shape, bool IsAsFirst, long Type) _last;
 
-    /// <summary>The names in the last checked key of that shape; null for none.</summary>
-    private string[]? _lastNames;
+    /// <summary>The names in that shape's last checked key, and whether they are all of the first fields.</summary>
+    private (string[]? Names, bool HasAll) _checked;
 
     /// <summary>The fields of the first key that an older table has got, which its stored keys should have.</summary>
     private HashSet<string>? _unverified;
@@ -81,15 +81,14 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
         {
             var type = TypeOf(shape, key.Framing);
             _last = (shape, IsFirst($"{Prefix}{type}.declared", shape.FieldsHash), type);
-            _lastNames = null;
+            _checked = default;
             NoteType(shape, text);
         }
 
-        // Once a key has had all fields of the first version, further keys of that version show nothing new.
-        if (!(_last.IsAsFirst && _lastNames?.Length >= shape.Fields.Count) && NamesOf(text) is var names
-            && _lastNames?.SequenceEqual(names) != true)
+        if (!_checked.HasAll && NamesOf(text) is var names && _checked.Names?.SequenceEqual(names) != true)
         {
-            _lastNames = names;
+            // Once a key has had all fields of the first version, further keys of that version show nothing new.
+            _checked = (names, _last.IsAsFirst && !shape.Fields.Except(names).Any());
             CheckFields(shape, names);
         }
 
@@ -188,7 +187,7 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
         return type;
     }
 
-    /// <summary>Detects a value in a field that the first version lacks, and a version that lacks a used field.</summary>
+    /// <summary>Detects a value in a field that the first version lacks, or the removal of a used field.</summary>
     /// <remarks>A key's text has no field that is null, or that is zero in Protobuf.</remarks>
     private void CheckFields(KeyShape shape, string[] names)
     {

@@ -44,7 +44,7 @@ public sealed class KeyShape
     public bool NamesType { get; }
 
     /// <summary>The names of the fields at the top, as the key's text has them.</summary>
-    public IReadOnlyCollection<string> Fields => _fields.Keys;
+    public IEnumerable<string> Fields => _fields.Keys;
 
     /// <summary>The <see cref="HashOf(IEnumerable{string})"/> of all fields.</summary>
     public long FieldsHash { get; }

@@ -2,7 +2,7 @@ using System.Runtime.CompilerServices;
 
 namespace Tansu.Schemas.Json;
 
-/// <summary>A known name of objects. Objects mostly repeat their order, so it remembers the name that followed.</summary>
+/// <summary>A known name in objects, with the name that last followed it. Objects mostly repeat their order.</summary>
 /// <remarks>Threads may share it, since every guess is compared with the name.</remarks>
 /// <param name="index">The position among the known names; -1 for the start of an object.</param>
 public class MemberPlace(int index)
