@@ -5,6 +5,7 @@ using Tansu.Lake.Tables;
 using Tansu.Schemas;
 using Tansu.Schemas.Connect;
 using Tansu.Schemas.Json;
+using Tansu.Schemas.Values;
 
 namespace Tansu.Lake.Changes;
 
@@ -22,21 +23,29 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
     /// <summary>The marks of tables that name types, of changed fields, and of keys that may have collided.</summary>
     private const string ApartMark = Prefix + "apart", ChangedMark = Prefix + "changed", MixedMark = Prefix + "mixed";
 
-    /// <summary>The marks with hashes of the plain type's name, and of the names of the key subject's type.</summary>
-    private const string PlainMark = Prefix + "plain", OwnMark = Prefix + "own", SimpleMark = Prefix + "own-simple";
+    /// <summary>The marks with hashes of the plain type's name, and of the key subject's first name.</summary>
+    private const string PlainMark = Prefix + "plain", OwnMark = Prefix + "own";
 
-    /// <summary>Limits the metadata that a producer can add. Each type has two marks.</summary>
-    private const int MaxMarks = 70;
+    /// <summary>The marks of the fields of a type's first version, by whether a key has had a value there.</summary>
+    private const long Unused = 1, Used = 2;
+
+    /// <summary>Limits the metadata that a producer can add. A type has two marks, and one for each field.</summary>
+    private const int MaxMarks = 150;
 
     /// <summary>The marks after this commit. An empty table starts over, as it has no rows to miss.</summary>
     private readonly Dictionary<string, long> _marks = (log?.Marks ?? [])
         .Where(mark => mark.Key.StartsWith(Prefix, StringComparison.Ordinal))
         .ToDictionary(mark => mark.Key, mark => log!.Status.Rows == 0 ? 0 : mark.Value);
 
+    private readonly JsonTree _tree = new();
+
     private readonly bool _keepsApart = log is not { Status.Rows: > 0 } || log.Marks.GetValueOrDefault(ApartMark) != 0;
 
     /// <summary>The last key's shape, whether it has its type's first fields, and a hash of its type.</summary>
     private (KeyShape? Shape, bool IsAsFirst, long Type) _last;
+
+    /// <summary>The names in that shape's last checked key, and whether they are all of the first fields.</summary>
+    private (string[]? Names, bool HasAll) _checked;
 
     /// <summary>The fields of the first key that an older table has got, which its stored keys should have.</summary>
     private HashSet<string>? _unverified;
@@ -72,13 +81,15 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
         {
             var type = TypeOf(shape, key.Framing);
             _last = (shape, IsFirst($"{Prefix}{type}.declared", shape.FieldsHash), type);
+            _checked = default;
             NoteType(shape, text);
         }
 
-        // A new field that is null or absent leaves the text as it was.
-        if (!_last.IsAsFirst && !IsFirst($"{Prefix}{_last.Type}.present", shape.HashOf(NamesOf(text))))
+        if (!_checked.HasAll && NamesOf(text) is var names && _checked.Names?.SequenceEqual(names) != true)
         {
-            _marks[ChangedMark] = 1;
+            // Once a key has had all fields of the first version, further keys of that version show nothing new.
+            _checked = (names, _last.IsAsFirst && !shape.Fields.Except(names).Any());
+            CheckFields(shape, names);
         }
 
         if (shape.HasUnknownFields(key.Schema, key.Framing))
@@ -110,17 +121,12 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
 
     private static long HashOf(string name) => Truncations.HashOf(Encoding.UTF8.GetBytes(name));
 
-    private static string[] NamesOf(byte[] text)
-    {
-        using var key = PlainJson.Parse(text);
-        return key is { RootElement.ValueKind: JsonValueKind.Object }
-            ? [.. key.RootElement.EnumerateObject().Select(JsonColumn.NameOf)]
-            : [];
-    }
+    private string[] NamesOf(byte[] text) => PlainJson.Parse(text, _tree) is { Kind: JsonValueKind.Object } key
+        ? [.. key.Parts.Select(JsonColumn.NameOf)]
+        : [];
 
     /// <summary>Whether all stored keys have a field besides these. Usually the first key disproves that.</summary>
-    private static async Task<bool> HasOnlyOtherFieldsAsync(
-        TableLog log, HashSet<string> fields, CancellationToken token)
+    private async Task<bool> HasOnlyOtherFieldsAsync(TableLog log, HashSet<string> fields, CancellationToken token)
     {
         var hasOthers = false;
         await foreach (var file in log.LiveFilesAsync(token).Where(file => !file.HasUnknownDeletes))
@@ -162,29 +168,50 @@ internal sealed class KeyTypes(TableLog? log, KeyFields keys)
         return true;
     }
 
-    /// <summary>The hash of a type's first name. A version of the key subject may rename it compatibly.</summary>
+    /// <summary>The hash of a type's first name. All versions of the key subject are one type.</summary>
     private long TypeOf(KeyShape shape, Framing key)
     {
         var type = HashOf(shape.Name);
-        if (shape.NamesType || !IsOfKeySubject(key))
+        if (shape.NamesType || !IsOfKeySubject(key) || IsFirst(OwnMark, type))
         {
             return type;
         }
 
-        IsFirst(SimpleMark, HashOf(shape.SimpleNames[0]));
-        if (IsFirst(OwnMark, type))
-        {
-            return type;
-        }
-
-        if (_marks[OwnMark] == _marks.GetValueOrDefault(PlainMark)
-            && shape.SimpleNames.Any(name => HashOf(name) == _marks.GetValueOrDefault(SimpleMark)))
+        if (_marks[OwnMark] == _marks.GetValueOrDefault(PlainMark))
         {
             return _marks[OwnMark];
         }
 
+        // The stored keys have the former name in their text.
         _marks[ChangedMark] = 1;
         return type;
+    }
+
+    /// <summary>Detects a value in a field that the first version lacks, or the removal of a used field.</summary>
+    /// <remarks>A key's text has no field that is null, or that is zero in Protobuf.</remarks>
+    private void CheckFields(KeyShape shape, string[] names)
+    {
+        var prefix = $"{Prefix}{_last.Type}.field.";
+        var known = shape.Fields.Concat(names).Select(MarkOf).ToHashSet();
+        if (_last.IsAsFirst)
+        {
+            foreach (var mark in known)
+            {
+                IsFirst(mark, Unused);
+            }
+        }
+        else if (names.Any(name => _marks.GetValueOrDefault(MarkOf(name)) == 0) || _marks.Any(mark =>
+            mark.Value == Used && mark.Key.StartsWith(prefix, StringComparison.Ordinal) && !known.Contains(mark.Key)))
+        {
+            _marks[ChangedMark] = 1;
+        }
+
+        foreach (var mark in names.Select(MarkOf).Where(mark => _marks.GetValueOrDefault(mark) == Unused))
+        {
+            _marks[mark] = Used;
+        }
+
+        string MarkOf(string name) => prefix + shape.HashOf([name]);
     }
 
     private void NoteType(KeyShape shape, byte[] text)
