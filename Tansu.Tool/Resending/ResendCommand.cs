@@ -295,9 +295,9 @@ internal sealed class ResendCommand(ResendTask task, ResendSource source, Resend
             json.WriteString("remaining", _remaining.ToString());
             json.WriteString("remainingWithoutRejected", $"{(excludes ? _others : _remaining)}");
         });
-        foreach (var condition in !isExecuted && _planned > 0 ? source.FixedTimes : [])
+        foreach (var flag in !isExecuted && _planned > 0 ? source.FixedTimes : [])
         {
-            output.Line($"To select the same records later, replace the relative time by --where '{condition}'.");
+            output.Line($"To select the same records later, replace the relative time by {flag}.");
         }
     }
 

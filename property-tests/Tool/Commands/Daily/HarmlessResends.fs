@@ -251,6 +251,10 @@ let private times (user: User, _) =
 
     expectFailure "a relative time" (resend user "source --from -1h --to recent --resume 0:3-7")
 
+    for flags, advice in [ "--from -1h", "--from [^ ']+Z"; "--where timestamp>-1h", "--where 'timestamp>[^ ']+Z'" ] do
+        let preview = user.Resend $"source {flags} --to recent --dry-run"
+        Expect.isMatch preview.Output $"replace the relative time by {advice}\\.\n" flags
+
 let private search (user: User, _) =
     user.Run "topic create source -p 3"
     let filler = List.replicate 3000 (String('x', 10_000))
