@@ -215,13 +215,14 @@ internal sealed class LagWatch
         PartitionLag LagOf(WatchedPosition one, PartitionSight sight)
         {
             var lagMs = one.HasRecords ? TimeLag.lagMs(sight, one.Position) : 0;
-            var isStalled = runs is not null && Stall.isStalled(nowMs, runs, isBusy, one.Topic.Name, one.Position);
+            var isStalled = runs is not null
+                && Stall.isStalled(nowMs, runs, isBusy, one.Topic.Id, one.Topic.Name, one.Position);
             var expired = group is null || one.Unread is null
                 ? 0
                 : Expiry.count(() => CleanupOf(one.Topic), group, lagMs, sight, one.Unread);
             return new(one.Topic, one.Key.Partition, lagMs, isStalled)
             {
-                ExpiredRecords = expired > 0 && runs!.Reads.Value(one.Topic.Name) ? expired : 0,
+                ExpiredRecords = expired > 0 && runs!.Reads.Value(one.Topic.Id, one.Topic.Name) ? expired : 0,
                 IsUndecided = one is { IsKept: true, HasRecords: true }
                     && TimeLag.isUndecided(one.CanStall, isNewRun, sight, one.Position),
             };

@@ -13,8 +13,10 @@ type GroupRuns = {
     AsOfMs: int64
     /// The last times at which the group became empty, oldest first. The array is never changed.
     EndsMs: int64[]
-    /// Tells the topics that the last members read. They may have left other topics for good.
-    Reads: Lazy<Predicate<string>>
+    /// Whether any sample has had members.
+    HasSeenMembers: bool
+    /// Tells the topics that the last members read, by id and name. They may have left other topics for good.
+    Reads: Lazy<Func<TopicId, string, bool>>
 }
 
 /// Decides whether a group is stalled on a record (decision 0092).
@@ -36,12 +38,28 @@ module Stall =
     [<Literal>]
     let private LoopEnds = 3
 
+    /// A run that no sample has seen is shorter than the time between two samples.
+    [<Literal>]
+    let private UnseenRunMs = 5_000L
+
     /// A share group passes a bad record by itself.
-    let private topicsOf (group: Group) : Predicate<string> =
+    let private topicsOf (group: Group) : Func<TopicId, string, bool> =
         match group.Kind.IsShare, GroupKinds.subscribedTopics group with
-        | true, _ -> Predicate(fun _ -> false)
-        | false, ValueSome topics -> Predicate(fun topic -> topics.Contains topic)
-        | false, ValueNone -> Predicate(fun _ -> true)
+        | true, _ -> Func<_, _, _>(fun _ _ -> false)
+        | false, ValueSome topics -> Func<_, _, _>(fun _ topic -> topics.Contains topic)
+        | false, ValueNone -> Func<_, _, _>(fun _ _ -> true)
+
+    /// Members can join and leave between two samples, as in a crash or a short job. Their subscriptions are then
+    /// unknown, so only the topics of the last run that committed count.
+    let private lastCommittedTopicsOf (group: Group) : Func<TopicId, string, bool> =
+        let lastMs = group.Offsets.Values |> Seq.fold (fun ms one -> max ms one.CommitTimeMs) 0L
+        let topics = Collections.Generic.HashSet<TopicId>()
+
+        for KeyValue(key, offset) in group.Offsets do
+            if offset.CommitTimeMs >= lastMs - UnseenRunMs then
+                topics.Add key.TopicId |> ignore
+
+        Func<_, _, _>(fun topicId _ -> topics.Contains topicId)
 
     let private withEnd (group: Group) (endsMs: int64[]) =
         if group.EmptySinceMs > Array.last endsMs then
@@ -56,16 +74,13 @@ module Stall =
             Generation = group.Generation
             AsOfMs = asOfMs
             EndsMs = endsMs
-            Reads = lazy (topicsOf group)
+            HasSeenMembers = not group.Members.IsEmpty
+            Reads = lazy (if group.Members.IsEmpty then lastCommittedTopicsOf group else topicsOf group)
         }
 
         match known with
         | Null when group.Members.IsEmpty && nowMs - group.EmptySinceMs > MaxSampleGapMs -> null
-        // A consumer that crashes at once can join and leave between two samples, so its topics are unknown.
-        | Null when group.Members.IsEmpty ->
-            let reads = not group.Kind.IsShare
-            let stopped = running Int64.MaxValue [| group.EmptySinceMs |]
-            { stopped with GroupRuns.Reads = lazy (Predicate<string>(fun _ -> reads)) }
+        | Null when group.Members.IsEmpty -> running Int64.MaxValue [| group.EmptySinceMs |]
         | Null -> running nowMs [| group.EmptySinceMs |]
         | NonNull known when not group.Members.IsEmpty ->
             // The group may have stopped and started again while this broker was not reading its shard.
@@ -74,6 +89,7 @@ module Stall =
 
             running (if isContinuous then min nowMs known.SinceMs else nowMs) (withEnd group known.EndsMs)
         | NonNull known when known.SinceMs = Int64.MaxValue && nowMs - group.EmptySinceMs > StoppedAfterMs -> null
+        | NonNull known when not known.HasSeenMembers -> running Int64.MaxValue (withEnd group known.EndsMs)
         | NonNull known ->
             // The evaluation releases the former members' memory.
             known.Reads.Force() |> ignore
@@ -89,7 +105,7 @@ module Stall =
 
     /// Whether a group has made no progress on a record that it could read, although its members have been running, or
     /// have restarted again and again. `isBusy` says that `isWorkedOn` holds for any of its partitions.
-    let isStalled (nowMs: int64) (runs: GroupRuns) (isBusy: bool) (topic: string) (position: LagPosition) =
+    let isStalled (nowMs: int64) (runs: GroupRuns) isBusy (topicId: TopicId) (topic: string) (position: LagPosition) =
         let ableMs = max (max position.SinceMs position.PassedMs) position.ReadableMs
 
         let isLooping =
@@ -97,4 +113,4 @@ module Stall =
 
         position.First.IsFound
         && nowMs - (if isLooping then ableMs else max ableMs runs.SinceMs) >= AfterMs
-        && runs.Reads.Value.Invoke topic
+        && runs.Reads.Value.Invoke(topicId, topic)

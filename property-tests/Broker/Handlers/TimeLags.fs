@@ -419,8 +419,8 @@ let private afterForgottenMarker () =
 
     Expect.equal (isDue 1L, isDue 2L) (true, false) "only the offset before the pause is in doubt"
 
-/// Each run of a group commits in partition 0, and none in partition 1. Returns whether that counts as a stall.
-let private runPeriodically (rig: Rig) (hasBacklog: bool) =
+/// Each run of a group commits in partition 0, and none in partition 1. A short run ends before any sample sees it.
+let private runPeriodically (rig: Rig) (hasBacklog: bool) (isShort: bool) =
     task {
         let! node = rig.Start(skew = TimeSpan.Zero)
         let! _ = create node "t" 2
@@ -440,14 +440,21 @@ let private runPeriodically (rig: Rig) (hasBacklog: bool) =
         let! _ = write 0 (if hasBacklog then 100 else 1)
         let! _ = write 1 5
 
+        // The group has left this topic for good.
+        if isShort then
+            let! _ = create node "old" 1
+            let! _ = GroupRequests.commit node (commitRequest "g" "old" [ 0, 0L ])
+            let! _ = node.Do(fun desk -> desk.Produce("old", [ 0, batchAt CompressionCodec.None 1L 5 10 ]))
+            ()
+
         for run in 1L .. 8L do
             let consumer = Consumer "g"
             do! gather rig [ consumer, node ]
-            do! wait 6
+            do! wait (if isShort then 0 else 6)
             let! _ = write 0 1
             let! _ = consumer.TryCommit(node, "t", 0, run)
             do! consumer.Leave node
-            do! wait 10
+            do! wait (if isShort then 16 else 10)
 
         let! lags =
             node.Do(fun desk ->
@@ -459,17 +466,21 @@ let private runPeriodically (rig: Rig) (hasBacklog: bool) =
         let stalled = [
             for one in lags do
                 if one.IsStalled then
-                    one.Partition
+                    one.Topic.Name, one.Partition
         ]
 
-        Expect.equal stalled (if hasBacklog then [] else [ 1 ]) "the stalled partitions"
+        Expect.equal stalled (if hasBacklog then [] else [ "t", 1 ]) "the stalled partitions"
     }
 
 let tests =
     testList "time lag" [
         testCase "doubts a marker whose producer has expired" afterForgottenMarker
-        rigTest "a periodic job with a backlog is not stalled elsewhere" (fun rig -> runPeriodically rig true)
-        rigTest "a restart loop is stalled although another partition keeps up" (fun rig -> runPeriodically rig false)
+        rigTest "a periodic job with a backlog is not stalled elsewhere" (fun rig -> runPeriodically rig true false)
+
+        rigTest "a restart loop is stalled although another partition keeps up" (fun rig ->
+            runPeriodically rig false false)
+
+        rigTest "short runs are not stalled in a topic that they have left" (fun rig -> runPeriodically rig false true)
 
         testCase "keeps its stated error for slow and delayed consumers" (fun () ->
             followBacklog (fun second -> second / 2L)
