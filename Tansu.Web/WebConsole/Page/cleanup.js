@@ -31,8 +31,8 @@ const TOPICS = {
 const GROUPS = {
     noun: 'group',
     page: 'group',
-    remark: 'Members and commits count as use. The last use is unknown if a consumer with assign() may be reading '
-        + "the group's topics.",
+    remark: 'Members and commits count as use. The last use is unknown if the last commit was a reset or came '
+        + "from a consumer with assign(), and the group's topics are being read.",
     loss: 'This deletes their committed offsets. Consumers that join later start where auto.offset.reset says.',
     undoPage: 'Audit',
     rowOf: group => ({ ...group, name: group.group }),
