@@ -40,6 +40,9 @@ public abstract class Schema
     /// <summary>Whether Tansu understands the text. Otherwise no datum fits, and <see cref="Flaw"/> says why.</summary>
     public virtual bool IsReadable => true;
 
+    /// <summary>The position of a whole datum, from which the unions in its JSON are found.</summary>
+    public virtual Avro.JsonPlace Top => default;
+
     /// <summary>An upper estimate of the memory that this object holds, in bytes.</summary>
     public abstract long HeapBytes { get; }
 
@@ -54,9 +57,6 @@ public abstract class Schema
 
     /// <summary>Whether a type at the top of the schema has a field of this name.</summary>
     public abstract bool HasField(string name);
-
-    /// <summary>Whether the JSON of a union wraps a value in an object with this one member.</summary>
-    public virtual bool HasBranch(ReadOnlySpan<byte> name) => false;
 
     /// <summary>The schema whose unframed data are of a Protobuf message. An empty name specifies none.</summary>
     public virtual Schema WithMessage(string fullName) => this;

@@ -1,4 +1,4 @@
-using System.Text;
+using System.Runtime.CompilerServices;
 using System.Text.Json;
 using Tansu.Schemas.Values;
 
@@ -14,7 +14,7 @@ internal sealed class AvroSchema : Schema
 
     private readonly AvroType _root;
     private readonly string[] _referenced;
-    private HashSet<string>? _branches;
+    private StrongBox<JsonPlace>? _top;
 
     public AvroSchema(string text, IReadOnlyList<(string Name, string Text)> references, bool isLenient = false)
     {
@@ -58,15 +58,14 @@ internal sealed class AvroSchema : Schema
 
     public override long HeapBytes { get; }
 
+    public override JsonPlace Top => (_top ??= new(HasWrappedUnions() ? new JsonPlace(_root) : default)).Value;
+
     /// <summary>The former full names of the type at the top.</summary>
     public string[] Aliases => _root.Aliases;
 
     public override string ResolvedText(bool normalizes) => AvroPrinter.Print(_root, [], normalizes);
 
     public override bool HasField(string name) => _root.Kind == AvroKind.Record && _root.Positions!.ContainsKey(name);
-
-    public override bool HasBranch(ReadOnlySpan<byte> name) =>
-        (_branches ??= FindBranches()).Count > 0 && _branches.Contains(Encoding.UTF8.GetString(name));
 
     /// <summary>Whether a datum that fits both schemas has the same fields and values by each.</summary>
     public bool Agrees(AvroSchema older, ReadOnlySpan<byte> datum) =>
@@ -119,7 +118,7 @@ internal sealed class AvroSchema : Schema
     /// <summary>Confluent's serializers write the datum of the schema "bytes" without its length.</summary>
     private bool IsRaw => _root.Kind == AvroKind.Bytes;
 
-    private HashSet<string> FindBranches()
+    private bool HasWrappedUnions()
     {
         HashSet<AvroType> seen = [_root];
         for (var open = new Stack<AvroType>(seen); open.TryPop(out var type);)
@@ -130,10 +129,6 @@ internal sealed class AvroSchema : Schema
             }
         }
 
-        return
-        [
-            .. seen.Where(static type => type is { Kind: AvroKind.Union, IsPlainUnion: false })
-                .SelectMany(static union => union.Parts, static (_, branch) => branch.FullName),
-        ];
+        return seen.Any(static type => type is { Kind: AvroKind.Union, IsPlainUnion: false });
     }
 }

@@ -17,17 +17,40 @@ public static class ForeignIds
     /// <param name="subjects">The subjects that have the schema.</param>
     public static string? DoubtOf(string topic, bool isKey, string own, IEnumerable<string> subjects)
     {
-        // Values often have subjects that are named after their types, and are seldom numbers.
-        bool IsForTopic(string subject) => subject == WithoutContext(own)
-            || (!subject.EndsWith("-key", StringComparison.Ordinal)
-                && !subject.EndsWith("-value", StringComparison.Ordinal)
-                && (!isKey || subject.StartsWith($"{topic}-", StringComparison.Ordinal)));
-
-        var part = isKey ? "key" : "value";
-        return subjects.Select(WithoutContext).Any(IsForTopic)
+        return subjects.Select(WithoutContext).Any(one => one == WithoutContext(own) || IsFor(topic, isKey, one))
             ? null
-            : "it may be an 8-byte number, or have the id of another topic's schema. If all have ids, set "
-                + $"confluent.{part}.schema.validation=true and tansu.{part}.schema.subject";
+            : "it may be an 8-byte number, or have the id of another topic's schema. If all have ids, register that "
+                + $"schema under subject {own} too";
+    }
+
+    private static bool IsFor(string topic, bool isKey, string subject)
+    {
+        // The name of a record type has no hyphen, so any text before the last one names a topic.
+        var hyphen = subject.LastIndexOf('-');
+        return subject[(hyphen + 1)..] switch
+        {
+            _ when hyphen < 0 => true,
+            "key" => isKey && IsNamedAfter(topic, subject[..hyphen]),
+            "value" => !isKey && IsNamedAfter(topic, subject[..hyphen]),
+
+            // Values are seldom numbers.
+            _ => !isKey || subject.StartsWith($"{topic}-", StringComparison.Ordinal)
+                || IsNamedAfter(topic, subject[..hyphen]),
+        };
+    }
+
+    // Dead-letter topics, retry topics and restored copies add words to the name of their original.
+    private static bool IsNamedAfter(string topic, string original)
+    {
+        for (var start = 0; original.Length > 0 && start + original.Length <= topic.Length; start++)
+        {
+            if (topic.AsSpan(start).StartsWith(original) && (start == 0 || !char.IsAsciiLetter(topic[start - 1])))
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
     private static string WithoutContext(string subject) =>

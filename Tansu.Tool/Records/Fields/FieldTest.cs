@@ -4,6 +4,7 @@ using System.Text.Unicode;
 using Tansu.Client;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
+using Tansu.Schemas.Avro;
 using Tansu.Schemas.Json;
 using Tansu.Tool.Terminal;
 
@@ -46,10 +47,10 @@ internal sealed class FieldTest
     public FieldTest(FieldCondition condition, RecordSchemas schemas, long nowMs)
     {
         var comparison = condition.Comparison;
-        Field = new(condition.FieldPath, schemas);
-        Text = Field.Text + comparison + condition.Operand;
-        _visitor = (value, isJson) => Accepts(value, isJson, RecordField.MaxArrays);
         _operand = Encoding.UTF8.GetBytes(condition.Operand);
+        Field = new(condition.FieldPath, schemas) { NamedBranch = FirstNameOf(_operand) };
+        Text = Field.Text + comparison + condition.Operand;
+        _visitor = (value, isJson) => Accepts(value, isJson, Field.Place, RecordField.MaxArrays);
         _isNegated = comparison == "!=";
         _acceptsLess = comparison[0] == '<';
         _acceptsGreater = comparison[0] == '>';
@@ -123,6 +124,11 @@ internal sealed class FieldTest
         return holds;
     }
 
+    private static string? FirstNameOf(ReadOnlySpan<byte> operand) =>
+        operand is [(byte)'{', ..] && new JsonItems(operand) is var members && members.MoveNext()
+            ? Encoding.UTF8.GetString(JsonTokens.TextOf(members.Name))
+            : null;
+
     private static bool IsLikePattern(string operand) =>
         operand.AsSpan().ContainsAny(PatternSigns)
         || operand is ['[' or '(' or '{' or '^', ..] or [.., '$'] or ['/', .., '/']
@@ -132,13 +138,14 @@ internal sealed class FieldTest
     private static bool HasLeadingZero(ReadOnlySpan<byte> number) =>
         number is [(byte)'0', >= (byte)'0' and <= (byte)'9', ..];
 
-    private bool Accepts(ReadOnlySpan<byte> value, bool isJson, int arraysLeft)
+    private bool Accepts(ReadOnlySpan<byte> value, bool isJson, JsonPlace place, int arraysLeft)
     {
         if (isJson && value is [(byte)'[', ..] && arraysLeft > 0)
         {
             for (var elements = new JsonItems(value); elements.MoveNext();)
             {
-                if (Accepts(Field.Unwrap(JsonTokens.First(elements.Rest)), isJson, arraysLeft - 1))
+                var inner = place.Element;
+                if (Accepts(Field.Unwrap(JsonTokens.First(elements.Rest), ref inner), isJson, inner, arraysLeft - 1))
                 {
                     return true;
                 }

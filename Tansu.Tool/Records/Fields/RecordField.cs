@@ -3,6 +3,7 @@ using System.Text;
 using Tansu.Client;
 using Tansu.Codec.Records;
 using Tansu.CommandLine;
+using Tansu.Schemas.Avro;
 using Tansu.Tool.Terminal;
 
 namespace Tansu.Tool.Records;
@@ -28,6 +29,7 @@ internal sealed class RecordField
     /// <summary>The most arrays whose elements are all searched, since each costs another pass.</summary>
     public const int MaxArrays = 4;
 
+    private readonly string[] _steps = [];
     private readonly byte[][] _names;
     private readonly RecordSchemas _schemas;
 
@@ -42,10 +44,10 @@ internal sealed class RecordField
         var part = path.StartsInValue ? null : PartOf(names[0]);
         _prefersValue = names.Length == 1 && part is not (null or RecordPart.Key or RecordPart.Header);
         part = (part, names.Length) is (RecordPart.Header, 1) or ( > RecordPart.Header, > 1) ? null : part;
-        string[] inPart = part is null || _prefersValue ? names
+        _steps = part is null || _prefersValue ? names
             : part == RecordPart.Header ? [string.Join('.', names, 1, names.Length - 1)]
             : names[1..];
-        _names = Array.ConvertAll(inPart, Encoding.UTF8.GetBytes);
+        _names = Array.ConvertAll(_steps, Encoding.UTF8.GetBytes);
         Part = part ?? RecordPart.Value;
         Text = path.PathText;
     }
@@ -65,6 +67,12 @@ internal sealed class RecordField
     public RecordPart Part { get; }
 
     public bool ReadsValues => Part == RecordPart.Value || _prefersValue;
+
+    /// <summary>A branch that a condition names. Unions that have it stay wrapped, as the condition is.</summary>
+    public string? NamedBranch { get; init; }
+
+    /// <summary>The position in its schema of the value that is being visited.</summary>
+    public JsonPlace Place { get; private set; }
 
     /// <summary>Whether any visited record has had the field.</summary>
     public bool IsFound { get; private set; }
@@ -101,7 +109,7 @@ internal sealed class RecordField
         if (_names.Length > 0)
         {
             var json = (Part == RecordPart.Key ? record.Key : record.Value).GetValueOrDefault().Span;
-            var isStopped = Descend(JsonTokens.Root(json), 0, MaxArrays, visitor);
+            var isStopped = Descend(JsonTokens.Root(json), _schemas.TopOf(Part), 0, MaxArrays, visitor);
             if (Count > 0 || !_prefersValue)
             {
                 return isStopped;
@@ -112,7 +120,9 @@ internal sealed class RecordField
         {
             // Decoding puts a string in quotes.
             var whole = Part == RecordPart.Key ? record.Key : record.Value;
-            var bare = whole is { } bytes ? Unwrap(bytes.Span) : "null"u8;
+            var place = _schemas.TopOf(Part);
+            var bare = whole is { } bytes ? Unwrap(bytes.Span, ref place) : "null"u8;
+            Place = place;
             return Offer(bare, isJson: whole is null || bare is [(byte)'"', .., (byte)'"'], visitor);
         }
 
@@ -126,8 +136,22 @@ internal sealed class RecordField
         return text is not null && Offer(Encoding.UTF8.GetBytes(text), isJson: false, visitor);
     }
 
-    /// <summary>Returns a value of the field without the name of its union's branch.</summary>
-    public ReadOnlySpan<byte> Unwrap(ReadOnlySpan<byte> json) => _schemas.Unwrap(Part, json);
+    /// <summary>Returns the value inside a union such as <c>{"int":7}</c>, and any other value as it is.</summary>
+    /// <param name="json">A value of the field.</param>
+    /// <param name="place">The position of that value, and afterwards of the result.</param>
+    public ReadOnlySpan<byte> Unwrap(ReadOnlySpan<byte> json, scoped ref JsonPlace place) =>
+        place.IsUnion && !(NamedBranch is { } named && place.HasBranch(named)) ? BranchOf(json, ref place) : json;
+
+    private static ReadOnlySpan<byte> BranchOf(ReadOnlySpan<byte> union, scoped ref JsonPlace place)
+    {
+        if (union is not [(byte)'{', ..] || (new JsonItems(union) is var members && !members.MoveNext()))
+        {
+            return union;
+        }
+
+        place = place.Member(Encoding.UTF8.GetString(JsonTokens.TextOf(members.Name)));
+        return JsonTokens.First(members.Rest);
+    }
 
     private bool VisitHeaders(in Record record, FieldVisitor visitor)
     {
@@ -143,11 +167,13 @@ internal sealed class RecordField
         return false;
     }
 
-    private bool Descend(ReadOnlySpan<byte> json, int step, int arraysLeft, FieldVisitor visitor)
+    private bool Descend(ReadOnlySpan<byte> json, JsonPlace place, int step, int arraysLeft, FieldVisitor visitor)
     {
         if (step == _names.Length)
         {
-            return Offer(Unwrap(JsonTokens.First(json)), isJson: true, visitor);
+            var value = Unwrap(JsonTokens.First(json), ref place);
+            Place = place;
+            return Offer(value, isJson: true, visitor);
         }
 
         if (json is not [(byte)'{' or (byte)'[', ..])
@@ -161,8 +187,9 @@ internal sealed class RecordField
         {
             // A path may name the branch of a union, but need not.
             return items.MoveTo(_names[step])
-                ? Descend(items.Rest, step + 1, arraysLeft, visitor)
-                : Unwrap(json) is var inner && inner.Length < json.Length && Descend(inner, step, arraysLeft, visitor);
+                ? Descend(items.Rest, place.Member(_steps[step]), step + 1, arraysLeft, visitor)
+                : place.IsUnion && BranchOf(json, ref place) is var inner && inner.Length < json.Length
+                    && Descend(inner, place, step, arraysLeft, visitor);
         }
 
         var isIndex = int.TryParse(_names[step], NumberStyles.None, CultureInfo.InvariantCulture, out var index);
@@ -170,10 +197,10 @@ internal sealed class RecordField
         {
             if (isIndex && index-- == 0)
             {
-                return Descend(items.Rest, step + 1, arraysLeft, visitor);
+                return Descend(items.Rest, place.Element, step + 1, arraysLeft, visitor);
             }
 
-            if (!isIndex && Descend(items.Rest, step, arraysLeft - 1, visitor))
+            if (!isIndex && Descend(items.Rest, place.Element, step, arraysLeft - 1, visitor))
             {
                 return true;
             }

@@ -1,33 +1,17 @@
 using Tansu.Schemas;
+using Tansu.Schemas.Avro;
 
 namespace Tansu.Tool.Records;
 
 /// <summary>The schemas that have decoded the current record, by which its unions are told from its objects.</summary>
 internal sealed class RecordSchemas
 {
-    private readonly Schema?[] _schemas = new Schema?[2];
+    private JsonPlace _key;
+    private JsonPlace _value;
 
     /// <summary>Sets the schema of the key or the value; null if none has decoded it.</summary>
-    public void Set(bool isKey, Schema? schema) => _schemas[isKey ? 1 : 0] = schema;
+    public void Set(bool isKey, Schema? schema) => (isKey ? ref _key : ref _value) = schema?.Top ?? default;
 
-    /// <summary>Returns the value inside a union such as <c>{"int":7}</c>, and any other JSON as it is.</summary>
-    /// <param name="part">The part of the record that has the JSON.</param>
-    /// <param name="json">Text that starts with a value, and may continue after it.</param>
-    public ReadOnlySpan<byte> Unwrap(RecordPart part, ReadOnlySpan<byte> json)
-    {
-        if (json is not [(byte)'{', ..] || part == RecordPart.Header
-            || _schemas[part == RecordPart.Key ? 1 : 0] is not { } schema)
-        {
-            return json;
-        }
-
-        var members = new JsonItems(json);
-        if (!members.MoveNext() || !schema.HasBranch(JsonTokens.TextOf(members.Name)))
-        {
-            return json;
-        }
-
-        var inner = members.Rest;
-        return members.MoveNext() ? json : JsonTokens.First(inner);
-    }
+    /// <summary>The position of the whole key, or else of the whole value.</summary>
+    public JsonPlace TopOf(RecordPart part) => part == RecordPart.Key ? _key : _value;
 }

@@ -259,10 +259,42 @@ let private unframed (scene: Scene) =
     let noVisit = scene.Post("records?topic=visits", """{"valueBase64":"EAE="}""")
     Expect.stringContains (string noVisit) "field place of Visit" "the broker validates by the message"
 
+let private unionPlaces (scene: Scene) =
+    let union = "['null','long','string','bytes']"
+
+    let fields = [
+        field "v" union
+        field "usage" "['null',{'type':'map','values':'long'}]"
+        field "all" ("{'type':'array','items':" + union + "}")
+    ]
+
+    let id = scene.Register("meters-value", avro (String.concat "," fields))
+    let usage = "02020A6279746573F00100"
+    scene.Write("meters", [ "", id + "020A" + usage + "02020E00"; "", id + "020C" + "00" + "00" ])
+
+    let cell = (scene.Consume "meters --fields usage --csv -n 1").Output
+    Expect.equal cell "usage\n\"{\"\"bytes\"\":120}\"\n" "a map with the name of a branch is no union"
+
+    for where, offsets in
+        [
+            "v=5", "0"
+            """v={"long":5}""", "0"
+            """v!={"long":5}""", "1"
+            "usage=120", ""
+            "usage.bytes=120", "0"
+            """usage={"bytes":120}""", "0"
+            "all=7", "0"
+            "all[0]=7", "0"
+            """all={"long":7}""", "0"
+        ] do
+        Expect.equal (scene.Consume $"meters --where {where} --format %%o").Output offsets where
+        let page = scene.Records("meters", $"&where={Uri.EscapeDataString where}")
+        Expect.equal (count "records" page) offsets.Length where
+
 let private numbers (scene: Scene) =
     let key = scene.Register("invoices-key", avro (field "invoice" "'long'"))
 
-    for topic, isDecoded in [ "invoices", true; "logins", false ] do
+    for topic, isDecoded in [ "invoices", true; "invoices.DLT", true; "logins", false ] do
         scene.Write(topic, [ key + "808001", "76"; key + "02", "76" ])
         let ran = scene.Consume $@"{topic} --format %%k\n"
         let shown = string (at "records.0" (scene.Records(topic, "")))
@@ -273,6 +305,23 @@ let private numbers (scene: Scene) =
         Expect.stringContains ran.Output """{"invoice":1}""" "a key of another length is no number"
 
     Expect.stringContains (string (scene.Records("logins", "&keyAs=schema"))) "8192" "on request"
+    Expect.stringContains (scene.Consume "logins").Error "under subject logins-key" "the remedy"
+    scene.Register("logins-key", avro (field "invoice" "'long'")) |> ignore
+    Expect.stringContains (scene.Consume @"logins --format %k\n").Output "8192" "the remedy works"
+
+let private subjectsOfNumbers () =
+    for topic, subject, isDecoded in
+        [
+            "dlq-orders", "orders-key", true
+            "orders_restored", ":.eu:orders-key", true
+            "orders", "com.shop.OrderKey", true
+            "orders.DLT", "orders-com.shop.OrderKey", true
+            "borders", "orders-key", false
+            "orders", "orders-value", false
+            "logins", "orders-com.shop.OrderKey", false
+        ] do
+        let doubt = ForeignIds.DoubtOf(topic, true, $"{topic}-key", [ subject ])
+        Expect.equal (isNull doubt) isDecoded $"{subject} in {topic}"
 
 let private olderKeys (scene: Scene) =
     let id = field "id" "'string'"
@@ -295,6 +344,7 @@ let tests =
     testList "readings" [
         testCase "unframed Avro has the newest version that fits, unless another reads it differently" avroVersions
         testCase "unframed Protobuf has the topic's message, or the first one if no other competes" protobufMessages
+        testCase "keys of 8 bytes are decoded in copies of their topic, and by record names" subjectsOfNumbers
 
         Tier.ci (
             testCase "the tool, the console and tables agree on unions, dates, unframed data and numeric keys"
@@ -308,7 +358,7 @@ let tests =
                         "METRICS_LISTENER_URL", $"tcp://{console}"
                     ]
 
-                for step in [ unions; dates; unframed; numbers; olderKeys ] do
+                for step in [ unions; unionPlaces; dates; unframed; numbers; olderKeys ] do
                     step (Scene(broker, $"http://{console}"))
         )
     ]
