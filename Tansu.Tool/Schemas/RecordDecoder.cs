@@ -103,8 +103,14 @@ internal sealed class RecordDecoder(RegistryClient registry, KafkaAdmin admin, b
 
         var json = isKey ? _key : _value;
         var hasId = Framing.TryRead(record, isKey, out var framing);
+        var unframed = UnframedOf(partition.Topic, isKey);
+        if (!hasId && unframed is [])
+        {
+            return null;
+        }
+
         var choice = new SchemaChoice(payload, hasId ? framing : null, isKey);
-        choice.OfferAll(UnframedOf(partition.Topic, isKey));
+        choice.OfferAll(unframed);
         var (schema, problem) = ((Schema?)null, choice.Problem);
         if (choice.Chosen is var (version, read))
         {

@@ -475,5 +475,41 @@ let private parsing =
             | other -> failtest $"{other}"
     ]
 
+let private searching =
+    let finds (ignoresCase: bool) (text: string) (value: byte array) =
+        let record = Record(0L, 0L, Nullable(), memory value, RecordHeaders())
+        TextSearch(text, ignoresCase).Matches(&record)
+
+    let pieces =
+        "a A b B @ ` \" \\ \\\\ \\\" \\n \n n u \\u0061 \\u0041 \\u00e9 \\u00 é É ж Ж 𐐀 𐐨 \\ud801\\udc00 0123456789"
+
+    let textOf (most: int) =
+        Gen.choose (0, most)
+        |> Gen.bind (fun count -> Gen.listOfLength count (Gen.elements (pieces.Split ' ')))
+        |> Gen.map (String.concat "")
+
+    testList "a search" [
+        testCase "finds the same records in bytes as in decoded and unescaped text"
+        <| fun () ->
+            for text, value in Gen.sample 50_000 (Gen.zip (textOf 3) (textOf 30)) do
+                let unescaped = TextSearch.Unescape(Span(value.ToCharArray())).ToString()
+
+                for comparison in [ StringComparison.Ordinal; StringComparison.OrdinalIgnoreCase ] do
+                    let expected =
+                        value.Contains(text, comparison) || unescaped.Contains(text, comparison)
+
+                    let ignoresCase = comparison <> StringComparison.Ordinal
+
+                    if finds ignoresCase text (Encoding.UTF8.GetBytes value) <> expected then
+                        failtest $"'{text}' in '{value}' by {comparison}"
+
+        testCase "may skip decoding, since no other character equals one of ASCII"
+        <| fun () ->
+            let others = String [| '\128' .. Char.MaxValue |]
+
+            for letter in '\000' .. '\127' do
+                Expect.isFalse (others.Contains(string letter, StringComparison.OrdinalIgnoreCase)) (string letter)
+    ]
+
 let tests =
-    testList "records" [ sealing; json; reading; choosing; percentiles; parsing ]
+    testList "records" [ searching; sealing; json; reading; choosing; percentiles; parsing ]
