@@ -93,7 +93,11 @@ public static class Varint
     /// <summary>Appends a number.</summary>
     public static void AddVarint(this List<byte> bytes, ulong value)
     {
-        Span<byte> written = stackalloc byte[MaxLongBytes];
-        bytes.AddRange(written[..Write(written, value)]);
+        for (; value >= 0x80; value >>= 7)
+        {
+            bytes.Add((byte)(value | 0x80));
+        }
+
+        bytes.Add((byte)value);
     }
 }

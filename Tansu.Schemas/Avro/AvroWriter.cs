@@ -9,12 +9,15 @@ using Tansu.Schemas.Values;
 namespace Tansu.Schemas.Avro;
 
 /// <summary>Makes a datum in Avro's binary encoding of a JSON value.</summary>
-internal sealed class AvroWriter
+internal sealed class AvroWriter(List<byte> bytes)
 {
     /// <summary>Defaults may make a datum far longer than its JSON.</summary>
     private const int MostAddedBytes = 4 * 1024 * 1024;
 
-    private readonly List<byte> _bytes = [];
+    private readonly List<byte> _bytes = bytes;
+
+    /// <summary>The fields of all records from the top to the current one. Missing ones are undefined.</summary>
+    private readonly List<JsonElement> _given = new(16);
 
     /// <summary>The branches of unions are tried in turn, which nested unions could make endless.</summary>
     private long _stepsLeft;
@@ -36,8 +39,11 @@ internal sealed class AvroWriter
     {
         try
         {
-            var writer = new AvroWriter { _stepsLeft = 100_000 + (16L * JsonMarshal.GetRawUtf8Value(value).Length) };
-            writer._maxBytes = MostAddedBytes + (4L * JsonMarshal.GetRawUtf8Value(value).Length);
+            var writer = new AvroWriter(JsonInput.BufferFor(value))
+            {
+                _stepsLeft = 100_000 + (16L * JsonMarshal.GetRawUtf8Value(value).Length),
+                _maxBytes = MostAddedBytes + (4L * JsonMarshal.GetRawUtf8Value(value).Length),
+            };
             return writer.Value(type, value, 0)
                 ? [.. writer._bytes]
                 : throw new SchemaException(Schema.Problem(writer._path, writer._reason));
@@ -76,7 +82,7 @@ internal sealed class AvroWriter
             (AvroKind.Float or AvroKind.Double, JsonValueKind.String)
                 when value.GetString() is ("NaN" or "Infinity" or "-Infinity") and var word =>
                 Real(type, double.Parse(word, CultureInfo.InvariantCulture)),
-            (AvroKind.String, JsonValueKind.String) => Text(value.GetString()!),
+            (AvroKind.String, JsonValueKind.String) => Text(JsonInput.TextOf(value)),
             (AvroKind.Int or AvroKind.Long, JsonValueKind.String) when type.Logical is { } time =>
                 time.NumberOf(value.GetString()!) is { } number ? Number(number) : Advise(value, time.Advice),
             (AvroKind.Bytes or AvroKind.Fixed, JsonValueKind.String) when type.Logical is { } logical =>
@@ -85,8 +91,8 @@ internal sealed class AvroWriter
                 when type.Logical is { Kind: LogicalKind.Decimal or LogicalKind.BigDecimal } logical =>
                 WrittenBytes(type, logical, value, value.GetRawText()),
             (AvroKind.Bytes or AvroKind.Fixed, JsonValueKind.String) => Bytes(type, value.GetString()!),
-            (AvroKind.Enum, JsonValueKind.String) when type.Positions!.TryGetValue(value.GetString()!, out var at) =>
-                Number(at),
+            (AvroKind.Enum, JsonValueKind.String)
+                when JsonInput.TryFind(type.Positions!, JsonInput.TextOf(value), out var at) => Number(at),
             (AvroKind.Record or AvroKind.Map or AvroKind.Array, _) when depth >= Schema.MaxDepth =>
                 Fail(AvroSchema.TooDeep),
             (AvroKind.Record, JsonValueKind.Object) => Record(type, value, depth + 1),
@@ -98,20 +104,39 @@ internal sealed class AvroWriter
 
     private bool Record(AvroType type, JsonElement value, int depth)
     {
-        var given = new JsonElement?[type.Fields.Length];
+        var first = _given.Count;
+        CollectionsMarshal.SetCount(_given, first + type.Fields.Length);
+        CollectionsMarshal.AsSpan(_given)[first..].Clear();
+        var fits = FindFields(type, value, first) && Fields(type, first, depth);
+        CollectionsMarshal.SetCount(_given, first);
+        return fits;
+    }
+
+    private bool FindFields(AvroType type, JsonElement value, int first)
+    {
+        // Most objects have their fields in the schema's order.
+        var position = 0;
         foreach (var property in value.EnumerateObject())
         {
             _stepsLeft--;
-            if (!type.Positions!.TryGetValue(property.Name, out var position))
+            var name = JsonInput.NameOf(property);
+            if (!(position < type.Fields.Length && Ascii.Equals(name, type.Fields[position].Name))
+                && !JsonInput.TryFind(type.Positions!, name, out position))
             {
                 return Fail($"{type} has no such field") || Within($".{AvroType.Brief(property.Name)}");
             }
 
-            given[position] = property.Value;
+            _given[first + position++] = property.Value;
         }
 
-        foreach (var (field, own) in type.Fields.Zip(given))
+        return true;
+    }
+
+    private bool Fields(AvroType type, int first, int depth)
+    {
+        foreach (var field in type.Fields)
         {
+            JsonElement? own = _given[first++] is { ValueKind: not JsonValueKind.Undefined } given ? given : null;
             _defaults += own is null ? 1 : 0;
             var fits = (own ?? field.Default) is { } chosen
                 ? Value(field.Type, chosen, depth)
@@ -149,7 +174,7 @@ internal sealed class AvroWriter
         Number(count);
         foreach (var property in value.EnumerateObject())
         {
-            if (!Text(property.Name) || !Value(item, property.Value, depth))
+            if (!Text(JsonInput.NameOf(property)) || !Value(item, property.Value, depth))
             {
                 return Within($".{AvroType.Brief(property.Name)}");
             }
@@ -180,28 +205,39 @@ internal sealed class AvroWriter
     /// <summary>Takes a bare value, or an object that names its branch. The decoded form comes first.</summary>
     private bool Branch(AvroType union, JsonElement value, int depth)
     {
-        var tries = Enumerable.Range(0, union.Parts.Length).Select(branch => (Branch: branch, Value: value));
-        var isNamed = false;
+        var named = -1;
+        var inNamed = value;
         if (value.ValueKind == JsonValueKind.Object && value.GetPropertyCount() == 1
-            && value.EnumerateObject().First() is var only && union.Positions!.TryGetValue(only.Name, out var named))
+            && value.EnumerateObject().First() is var only && union.Positions!.TryGetValue(only.Name, out var position))
         {
-            isNamed = true;
-            tries = union.IsPlainUnion ? tries.Append((named, only.Value)) : tries.Prepend((named, only.Value));
+            named = position;
+            inNamed = only.Value;
         }
 
         // A float would round a number of which a double keeps more digits.
-        if (value.ValueKind == JsonValueKind.Number && _defaults == 0 && union.Positions!.ContainsKey("double")
+        var skipsFloat = value.ValueKind == JsonValueKind.Number && _defaults == 0 && union.Parts.Length > 1
+            && union.Positions!.ContainsKey("float") && union.Positions.ContainsKey("double")
             && value.TryGetSingle(out var single) && value.TryGetDouble(out var real)
             && real != single
-            && real != double.Parse(single.ToString(CultureInfo.InvariantCulture), CultureInfo.InvariantCulture))
-        {
-            tries = tries.Where(one => union.Parts[one.Branch].Kind != AvroKind.Float);
-        }
+            && real != double.Parse(single.ToString(CultureInfo.InvariantCulture), CultureInfo.InvariantCulture);
 
+        var isNamed = named >= 0;
         var start = _bytes.Count;
         (string Reason, string? Path)? deepest = null;
-        foreach (var (branch, inner) in tries)
+
+        // The named branch has the turn before all others, or after them in a plain union.
+        var firstTurn = isNamed && !union.IsPlainUnion ? -1 : 0;
+        for (var turn = firstTurn; turn < firstTurn + union.Parts.Length + (isNamed ? 1 : 0); turn++)
         {
+            var (branch, inner) = (uint)turn < union.Parts.Length ? (turn, value) : (named, inNamed);
+
+            // Describing the mismatch with null would cost more than encoding the value.
+            if ((skipsFloat && union.Parts[branch].Kind == AvroKind.Float)
+                || (union.Parts[branch].Kind == AvroKind.Null && inner.ValueKind != JsonValueKind.Null))
+            {
+                continue;
+            }
+
             if (Number(branch) && Value(union.Parts[branch], inner, depth))
             {
                 return true;
@@ -255,15 +291,15 @@ internal sealed class AvroWriter
             : (type.Kind == AvroKind.Fixed || Number(text.Length)) && Raw(Encoding.Latin1.GetBytes(text));
     }
 
-    private bool Text(string text)
+    private bool Text(ReadOnlySpan<byte> text)
     {
         _stepsLeft -= text.Length / 64;
-        var bytes = Encoding.UTF8.GetBytes(text);
-        return Number(bytes.Length) && Raw(bytes);
+        return Number(text.Length) && Raw(text);
     }
 
     private bool Real(AvroType type, JsonElement value, double real) =>
-        _defaults == 0 && Written.IsChanged(value.GetRawText(), real, type.Kind == AvroKind.Float)
+        _defaults == 0 && !Written.IsNeverChanged(real, type.Kind == AvroKind.Float)
+        && Written.IsChanged(value.GetRawText(), real, type.Kind == AvroKind.Float)
             ? Advise(value, $"a {type} would round it to {real.ToString(CultureInfo.InvariantCulture)}")
             : Real(type, real);
 

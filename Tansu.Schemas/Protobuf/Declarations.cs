@@ -113,6 +113,7 @@ internal sealed class Message : Container
     private Field?[] _low = [];
     private Dictionary<int, Field>? _high;
     private Dictionary<string, Field>? _byName;
+    private bool _hasUniqueNames;
 
     /// <summary>The fields, including those of oneofs.</summary>
     public List<Field> Fields { get; } = [];
@@ -148,6 +149,16 @@ internal sealed class Message : Container
     /// <summary>Finds a field by its name, or by its name in JSON.</summary>
     public Field? Find(string name) => (_byName ??= IndexNames()).GetValueOrDefault(name);
 
+    /// <summary>Does the same for UTF-8, and saves the lookup if the field has the likely number.</summary>
+    public Field? Find(ReadOnlySpan<byte> name, int likelyNumber)
+    {
+        var byName = _byName ??= IndexNames();
+        return _hasUniqueNames && Find(likelyNumber) is { } likely
+            && (Ascii.Equals(name, likely.JsonName) || Ascii.Equals(name, likely.Name))
+            ? likely
+            : Values.JsonInput.TryFind(byName, name, out var field) ? field : null;
+    }
+
     /// <summary>Prepares the search for fields by their numbers.</summary>
     public void Index()
     {
@@ -182,6 +193,7 @@ internal sealed class Message : Container
         var byName = new Dictionary<string, Field>();
         Fields.ForEach(field => byName[field.Name] = field);
         Fields.ForEach(field => byName[field.JsonName] = field);
+        _hasUniqueNames = Fields.TrueForAll(field => byName[field.Name] == field && byName[field.JsonName] == field);
         return byName;
     }
 }

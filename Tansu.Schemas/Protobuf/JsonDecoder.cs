@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Unicode;
 using Tansu.Schemas.Values;
@@ -10,7 +11,13 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
     // Names of fields and enum values may be much longer than their numbers.
     private const int MaxBytes = 32 * 1024 * 1024;
 
+    /// <summary>The most oneofs that are compared with each other without a hash table.</summary>
+    private const int MaxOneofs = 32;
+
     private readonly long _start = json.BytesCommitted + json.BytesPending;
+
+    /// <summary>For the zeros: the rising numbers of written fields, in each message up to the current one.</summary>
+    private readonly List<int> _written = [];
 
     /// <summary>Whether absent fields without presence are written too, as 0, false or the like.</summary>
     public bool WritesZeros { get; init; }
@@ -33,17 +40,19 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
             json.WriteString(JsonEncoder.TypeKey, message.FullName);
         }
 
-        var written = WritesZeros ? new HashSet<Field>() : null;
-        foreach (var (field, values) in Wire.Fields(bytes, message.Find))
+        var first = _written.Count;
+        if (IsInOrder(message, bytes))
         {
-            json.WritePropertyName(field.JsonName);
-            WriteField(field, values);
-            written?.Add(field);
+            WriteInOrder(message, bytes);
+        }
+        else
+        {
+            WriteMerged(message, bytes);
         }
 
-        if (written is not null)
+        if (WritesZeros)
         {
-            WriteZeros(message, written);
+            WriteZeros(message, first);
         }
 
         foreach (var values in unknown ?? Enumerable.Empty<IGrouping<string, Item>>())
@@ -61,13 +70,136 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
     private static string? TextOf(Field field, Item item) =>
         WrittenTypes.TextOf(field, number => Values(field.Message!, item.Bytes, number).LastOrDefault());
 
-    private void WriteZeros(Message message, HashSet<Field> written)
+    /// <summary>Whether no field replaces another, or comes too late. Serializers write messages like that.</summary>
+    private static bool IsInOrder(Message message, ReadOnlyMemory<byte> bytes)
     {
-        foreach (var field in message.Fields.Where(one => !one.HasPresence && !written.Contains(one)))
+        var lastNumber = 0;
+        List<Oneof>? chosen = null;
+        for (var at = 0; at < bytes.Length;)
         {
-            json.WritePropertyName(field.JsonName);
-            WriteValue(field, default);
+            var item = Wire.Next(bytes, ref at, 0);
+            if (message.Find(item.Number) is not { } field)
+            {
+                continue;
+            }
+
+            var isPacked = item.Wire == WireType.Bytes && field.IsPackable && !item.Bytes.IsEmpty;
+            if ((item.Wire != field.Wire && !isPacked) || item.Number < lastNumber
+                || (field.Label != Label.Repeated && (item.Number == lastNumber || field.IsMap)))
+            {
+                return false;
+            }
+
+            if (field.Oneof is { } oneof && oneof.Fields.Count != 1)
+            {
+                chosen ??= [];
+                if (chosen.Count == MaxOneofs || chosen.Contains(oneof))
+                {
+                    return false;
+                }
+
+                chosen.Add(oneof);
+            }
+
+            lastNumber = item.Number;
         }
+
+        return true;
+    }
+
+    private void WriteInOrder(Message message, ReadOnlyMemory<byte> bytes)
+    {
+        // The repeated field whose array is open, or whose entries are being collected.
+        Field? open = null;
+        List<Item>? entries = null;
+        for (var at = 0; at < bytes.Length;)
+        {
+            var item = Wire.Next(bytes, ref at, 0);
+            if (message.Find(item.Number) is not { } field
+                || (item is { Value: 0, Bytes.IsEmpty: true } && !field.HasPresence))
+            {
+                continue;
+            }
+
+            if (field != open)
+            {
+                Close(open, entries);
+                WriteName(field);
+                open = field.Label == Label.Repeated ? field : null;
+                entries = open is { IsMap: true } ? [] : null;
+                if (open is not null && entries is null)
+                {
+                    json.WriteStartArray();
+                }
+            }
+
+            if (entries is not null)
+            {
+                entries.Add(item);
+            }
+            else if (item.Wire == field.Wire)
+            {
+                WriteValue(field, item);
+            }
+            else
+            {
+                WritePacked(field, item.Bytes.Span);
+            }
+        }
+
+        Close(open, entries);
+    }
+
+    private void WritePacked(Field field, ReadOnlySpan<byte> numbers)
+    {
+        for (var at = 0; at < numbers.Length;)
+        {
+            WriteValue(field, field.With(Wire.Number(numbers, ref at, field.Wire)));
+        }
+    }
+
+    private void Close(Field? repeated, List<Item>? entries)
+    {
+        if (entries is not null)
+        {
+            WriteField(repeated!, entries);
+        }
+        else if (repeated is not null)
+        {
+            json.WriteEndArray();
+        }
+    }
+
+    private void WriteMerged(Message message, ReadOnlyMemory<byte> bytes)
+    {
+        foreach (var (field, values) in Wire.Fields(bytes, message.Find))
+        {
+            WriteName(field);
+            WriteField(field, values);
+        }
+    }
+
+    private void WriteName(Field field)
+    {
+        json.WritePropertyName(field.JsonName);
+        if (WritesZeros)
+        {
+            _written.Add(field.Number);
+        }
+    }
+
+    private void WriteZeros(Message message, int first)
+    {
+        foreach (var field in message.Fields)
+        {
+            if (!field.HasPresence && CollectionsMarshal.AsSpan(_written)[first..].BinarySearch(field.Number) < 0)
+            {
+                json.WritePropertyName(field.JsonName);
+                WriteValue(field, default);
+            }
+        }
+
+        CollectionsMarshal.SetCount(_written, first);
     }
 
     private bool WritesWellKnown(string name, Message message, ReadOnlyMemory<byte> bytes)
@@ -173,6 +305,9 @@ internal sealed class JsonDecoder(Utf8JsonWriter json, bool isReadable = false)
             case FieldType.Double when !double.IsFinite(BitConverter.UInt64BitsToDouble(item.Value)):
             case FieldType.Int64 or FieldType.UInt64 or FieldType.SInt64 or FieldType.Fixed64 or FieldType.SFixed64:
                 json.WriteStringValue(Scalars.TextOf(field, item.Value));
+                break;
+            case FieldType.Int32 or FieldType.SFixed32:
+                json.WriteNumberValue((int)item.Value);
                 break;
             default:
                 json.WriteRawValue(Scalars.TextOf(field, item.Value), skipInputValidation: true);

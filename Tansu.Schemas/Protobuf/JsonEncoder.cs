@@ -1,76 +1,107 @@
 using System.Buffers.Text;
 using System.Globalization;
+using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
+using Tansu.Codec;
 using Tansu.Schemas.Values;
 
 namespace Tansu.Schemas.Protobuf;
 
 /// <summary>Makes a message of its JSON form.</summary>
-internal sealed class JsonEncoder(Message root)
+/// <param name="root">The type of the message.</param>
+/// <param name="bytes">Gets the message, after the bytes that it has.</param>
+internal sealed class JsonEncoder(Message root, List<byte> bytes)
 {
     /// <summary>The key that names the type of a record whose message is not the first of its schema.</summary>
     public const string TypeKey = "@type";
 
     private readonly List<string> _path = [];
 
-    public byte[] Encode(JsonElement value) => Encode(root, value, 1);
+    /// <summary>The given fields of all messages from the root to the current one.</summary>
+    private readonly List<(Field Field, JsonElement Value)> _given = new(16);
 
-    private byte[] Encode(Message message, JsonElement value, int depth)
+    public void Encode(JsonElement value) => AddMessage(root, value, 1);
+
+    private void AddMessage(Message message, JsonElement value, int depth)
     {
         if (depth > Schema.MaxDepth)
         {
             throw Invalid($"is nested more than {Schema.MaxDepth} deep");
         }
 
-        var bytes = new List<byte>();
-        if (message.WellKnownName is { } name && AddsWellKnown(bytes, name, message, value, depth))
+        if (message.WellKnownName is { } name && AddsWellKnown(name, message, value, depth))
         {
-            return [.. bytes];
+            return;
         }
 
-        var given = new HashSet<Declaration>();
-        var fields = new List<(Field Field, JsonElement Value)>();
+        var first = _given.Count;
+        FindFields(message, value, depth);
+        for (var index = first; index < _given.Count; index++)
+        {
+            var (field, member) = _given[index];
+            _path.Add(field.Name);
+            AddField(field, member, depth);
+            _path.RemoveAt(_path.Count - 1);
+        }
+
+        CollectionsMarshal.SetCount(_given, first);
+    }
+
+    // Appends an object's fields in the order of their numbers.
+    private void FindFields(Message message, JsonElement value, int depth)
+    {
+        var first = _given.Count;
+        var lastNumber = 0;
+
+        // Rising numbers cannot repeat, so most objects need neither the set nor a sort.
+        HashSet<Declaration>? seen = null;
         foreach (var property in Expect(value, JsonValueKind.Object, "an object").EnumerateObject())
         {
-            if (depth == 1 && property.NameEquals(TypeKey))
+            var name = JsonInput.NameOf(property);
+            if (depth == 1 && Ascii.Equals(name, TypeKey))
             {
                 continue;
             }
 
-            _path.Add(Lexer.Short(property.Name));
-            var field = message.Find(property.Name) ?? throw Invalid("is not in the schema");
-            if (property.Value.ValueKind != JsonValueKind.Null || TakesNull(field))
+            var field = message.Find(name, lastNumber + 1) ?? throw Invalid(property, "is not in the schema");
+            if (property.Value.ValueKind == JsonValueKind.Null && !TakesNull(field))
             {
-                fields.Add(given.Add((Declaration?)field.Oneof ?? field)
-                    ? (field, property.Value)
-                    : throw Invalid("is given twice, or with another field of its oneof"));
+                continue;
             }
 
-            _path.RemoveAt(_path.Count - 1);
+            if (field.Number <= lastNumber || field.Oneof is not null)
+            {
+                seen ??= [.. _given.Skip(first).Select(static one => one.Field)];
+            }
+
+            if (seen?.Add((Declaration?)field.Oneof ?? field) == false)
+            {
+                throw Invalid(property, "is given twice, or with another field of its oneof");
+            }
+
+            lastNumber = field.Number;
+            _given.Add((field, property.Value));
         }
 
-        foreach (var (field, member) in fields.OrderBy(pair => pair.Field.Number))
+        if (seen is not null)
         {
-            _path.Add(field.Name);
-            AddField(bytes, field, member, depth);
-            _path.RemoveAt(_path.Count - 1);
+            var given = CollectionsMarshal.AsSpan(_given)[first..];
+            given.Sort(static (one, other) => one.Field.Number - other.Field.Number);
         }
-
-        return [.. bytes];
     }
 
     private static bool TakesNull(Field field) =>
         field.Label != Label.Repeated && (WellKnown.IsNull(field) || field.Message?.WellKnownName == "Value");
 
-    private bool AddsWellKnown(List<byte> bytes, string name, Message message, JsonElement value, int depth)
+    private bool AddsWellKnown(string name, Message message, JsonElement value, int depth)
     {
         if (name is "Timestamp" or "Duration" && value.ValueKind != JsonValueKind.Object)
         {
             var (seconds, nanos) = WellKnown.TimeOf(name, value.ToString()) ?? throw Invalid(
                 $"must be a string such as \"{(name == "Duration" ? "1.5s" : "2026-01-31T12:00:00Z")}\"");
-            AddSingle(bytes, message.Fields[0], message.Fields[0].With((ulong)seconds));
-            AddSingle(bytes, message.Fields[1], message.Fields[1].With((ulong)nanos));
+            AddSingle(message.Fields[0], message.Fields[0].With((ulong)seconds));
+            AddSingle(message.Fields[1], message.Fields[1].With((ulong)nanos));
         }
         else if (name == "FieldMask")
         {
@@ -92,11 +123,11 @@ internal sealed class JsonEncoder(Message root)
                 JsonValueKind.Array => 6,
                 _ => 4,
             };
-            AddField(bytes, message.Find(number)!, value, depth);
+            AddField(message.Find(number)!, value, depth);
         }
         else if (WellKnown.IsWrapper(name))
         {
-            AddField(bytes, message.Fields[0], value, depth);
+            AddField(message.Fields[0], value, depth);
         }
         else
         {
@@ -106,68 +137,123 @@ internal sealed class JsonEncoder(Message root)
         return true;
     }
 
-    private void AddField(List<byte> bytes, Field field, JsonElement value, int depth)
+    private void AddField(Field field, JsonElement value, int depth)
     {
         if (field is { IsMap: true, Message: { } entry })
         {
             foreach (var property in Expect(value, JsonValueKind.Object, "an object").EnumerateObject())
             {
-                var pair = new List<byte>();
+                var start = bytes.Open(field.Number, field.Wire);
                 var key = entry.Find(1)!;
-                pair.AddItem(key.Type == FieldType.Bool && property.Name is "true" or "false"
+                bytes.AddItem(key.Type == FieldType.Bool && property.Name is "true" or "false"
                     ? key.With(property.Name == "true" ? 1UL : 0)
                     : Scalar(key, property.Name));
-                pair.AddItem(ItemOf(entry.Find(2)!, property.Value, depth + 1));
-                bytes.AddItem(field.With(pair.ToArray()));
+                AddValue(entry.Find(2)!, property.Value, depth + 1, keepsZero: true);
+                bytes.Close(field.Number, field.Wire, start);
             }
         }
-        else if (field.Label == Label.Repeated)
+        else if (field.Label != Label.Repeated)
         {
-            var packed = new List<byte>();
-            foreach (var element in Expect(value, JsonValueKind.Array, "an array").EnumerateArray())
+            AddValue(field, value, depth, field.HasPresence);
+        }
+        else if (Expect(value, JsonValueKind.Array, "an array").GetArrayLength() > 0 && field.IsPacked)
+        {
+            var start = bytes.Open(field.Number, WireType.Bytes);
+            foreach (var element in value.EnumerateArray())
             {
-                var item = ItemOf(field, element, depth);
-                if (field.IsPacked)
-                {
-                    packed.AddNumber(item.Wire, item.Value);
-                }
-                else
-                {
-                    bytes.AddItem(item);
-                }
+                bytes.AddNumber(field.Wire, ItemOf(field, element).Value);
             }
 
-            if (packed.Count > 0)
-            {
-                bytes.AddItem(new(field.Number, WireType.Bytes, 0, packed.ToArray()));
-            }
+            bytes.Close(field.Number, WireType.Bytes, start);
         }
         else
         {
-            AddSingle(bytes, field, ItemOf(field, value, depth));
+            foreach (var element in value.EnumerateArray())
+            {
+                AddValue(field, element, depth, keepsZero: true);
+            }
         }
     }
 
-    private static void AddSingle(List<byte> bytes, Field field, Item item)
+    private void AddValue(Field field, JsonElement value, int depth, bool keepsZero)
     {
-        if (field.HasPresence || item is not { Value: 0, Bytes.IsEmpty: true })
+        var kind = value.ValueKind;
+        if (field.Type == FieldType.String)
+        {
+            var text = JsonInput.TextOf(Expect(value, JsonValueKind.String, "a string"));
+            if (keepsZero || !text.IsEmpty)
+            {
+                bytes.AddTag(field.Number, WireType.Bytes);
+                bytes.AddVarint((ulong)text.Length);
+                bytes.AddRange(text);
+            }
+        }
+        else if (field.Type == FieldType.Message && kind is JsonValueKind.String or JsonValueKind.Number
+            && WrittenTypes.AdviceFor(field) is { } advice)
+        {
+            bytes.AddItem(
+                field.With(WrittenTypes.MessageOf(field, value.ToString()) ?? throw Invalid($"must be {advice}")));
+        }
+        else if (field.Type is FieldType.Message or FieldType.Group)
+        {
+            var start = bytes.Open(field.Number, field.Wire);
+            AddMessage(field.Message!, value, depth + 1);
+            bytes.Close(field.Number, field.Wire, start);
+        }
+        else if (ItemOf(field, value) is var item && (keepsZero || !IsZero(item)))
         {
             bytes.AddItem(item);
         }
     }
 
-    private Item ItemOf(Field field, JsonElement value, int depth) => (field.Type, value.ValueKind) switch
+    private void AddSingle(Field field, Item item)
     {
-        (FieldType.Message, JsonValueKind.String or JsonValueKind.Number)
-            when WrittenTypes.AdviceFor(field) is { } advice =>
-            field.With(WrittenTypes.MessageOf(field, value.ToString()) ?? throw Invalid($"must be {advice}")),
-        (FieldType.Message or FieldType.Group, _) => field.With(Encode(field.Message!, value, depth + 1)),
+        if (field.HasPresence || !IsZero(item))
+        {
+            bytes.AddItem(item);
+        }
+    }
+
+    private static bool IsZero(in Item item) => item is { Value: 0, Bytes.IsEmpty: true };
+
+    private Item ItemOf(Field field, JsonElement value) => (field.Type, value.ValueKind) switch
+    {
         (FieldType.Bool, JsonValueKind.True or JsonValueKind.False) => field.With(value.GetBoolean() ? 1UL : 0),
         (FieldType.Enum, JsonValueKind.Null) when WellKnown.IsNull(field) => field.With(0UL),
-        (FieldType.String or FieldType.Bytes, _) => Scalar(field, Text(value)),
+        (FieldType.Bytes, _) => Scalar(field, Text(value)),
+        (_, JsonValueKind.Number) when Plain(field, JsonMarshal.GetRawUtf8Value(value)) is { } bits => field.With(bits),
+        (_, JsonValueKind.String) when Plain(field, JsonInput.TextOf(value)) is { } bits => field.With(bits),
         (_, JsonValueKind.String or JsonValueKind.Number) => Scalar(field, value.ToString()),
         _ => throw NotOfType(field),
     };
+
+    /// <summary>The wire value of a usual number or symbol; null for a text that <see cref="Scalar"/> judges.</summary>
+    private static ulong? Plain(Field field, ReadOnlySpan<byte> text)
+    {
+        const int MaxBytes = 32;
+        if (field.Enum is { } type && JsonInput.TryFind(type.Numbers, text, out var number))
+        {
+            return (ulong)number;
+        }
+
+        if (text.Length > MaxBytes)
+        {
+            return null;
+        }
+
+        if (field.Type is not (FieldType.Float or FieldType.Double))
+        {
+            return Utf8Parser.TryParse(text, out long whole, out var digits) && digits == text.Length
+                ? Scalars.OfInteger(field.Type, whole)
+                : null;
+        }
+
+        var isFloat = field.Type == FieldType.Float;
+        return Utf8Parser.TryParse(text, out double real, out var length) && length == text.Length
+            && Written.IsNeverChanged(isFloat ? (float)real : real, isFloat)
+            ? Scalars.OfReal(field.Type, real)
+            : null;
+    }
 
     private Item Scalar(Field field, string text)
     {
@@ -203,6 +289,12 @@ internal sealed class JsonEncoder(Message root)
         value.ValueKind == kind ? value : throw Invalid($"must be {wanted}");
 
     private SchemaException NotOfType(Field field) => Invalid($"must be a value of {field.TypeText.TrimStart('.')}");
+
+    private SchemaException Invalid(JsonProperty property, string reason)
+    {
+        _path.Add(Lexer.Short(property.Name));
+        return Invalid(reason);
+    }
 
     private SchemaException Invalid(string reason) => new(_path.Count == 0
         ? $"message {root.FullName} {reason}"

@@ -156,11 +156,13 @@ internal sealed class ProtobufSchema : Schema
             var indexes = new List<int>();
             var message = Find(_types, name, indexes) ?? throw new SchemaException(
                 name is null ? "the schema has no message" : $"the schema has no message {Lexer.Short(name)}");
-            var bytes = new List<byte>();
+            var bytes = Values.JsonInput.BufferFor(value);
             if (isFramed)
             {
-                List<int> numbers = indexes is [0] ? [0] : [indexes.Count, .. indexes];
-                numbers.ForEach(number => bytes.AddVarint(Varint.ToZigZag(number)));
+                foreach (var number in indexes is [0] ? indexes : [indexes.Count, .. indexes])
+                {
+                    bytes.AddVarint(Varint.ToZigZag(number));
+                }
             }
             else if (message != _unframed)
             {
@@ -168,7 +170,8 @@ internal sealed class ProtobufSchema : Schema
                     + "the one that the topic's tansu.key.schema.message or tansu.value.schema.message specifies");
             }
 
-            byte[] datum = [.. bytes, .. new JsonEncoder(message).Encode(value)];
+            new JsonEncoder(message, bytes).Encode(value);
+            byte[] datum = [.. bytes];
             return ProblemOf(datum, isFramed) is { } problem ? throw new SchemaException(problem) : datum;
         }
         catch (InvalidOperationException)

@@ -93,9 +93,42 @@ internal static class Wire
         }
     }
 
+    public static void AddTag(this List<byte> bytes, int number, WireType wire) =>
+        bytes.AddVarint((ulong)number << 3 | (uint)wire);
+
+    /// <summary>Begins a field whose content is added next. Returns the start for <see cref="Close"/>.</summary>
+    public static int Open(this List<byte> bytes, int number, WireType wire)
+    {
+        bytes.AddTag(number, wire);
+        if (wire == WireType.Bytes)
+        {
+            bytes.Add(0);
+        }
+
+        return bytes.Count;
+    }
+
+    /// <summary>Ends a group, or fills in a length. The content moves if its length needs several bytes.</summary>
+    public static void Close(this List<byte> bytes, int number, WireType wire, int start)
+    {
+        if (wire == WireType.StartGroup)
+        {
+            bytes.AddTag(number, WireType.EndGroup);
+            return;
+        }
+
+        Span<byte> length = stackalloc byte[Varint.MaxLongBytes];
+        var count = Varint.Write(length, (ulong)(bytes.Count - start));
+        bytes[start - 1] = length[0];
+        if (count > 1)
+        {
+            bytes.InsertRange(start, length[1..count]);
+        }
+    }
+
     public static void AddItem(this List<byte> bytes, Item item)
     {
-        bytes.AddVarint((ulong)item.Number << 3 | (uint)item.Wire);
+        bytes.AddTag(item.Number, item.Wire);
         switch (item.Wire)
         {
             case WireType.Bytes:
@@ -104,7 +137,7 @@ internal static class Wire
                 break;
             case WireType.StartGroup:
                 bytes.AddRange(item.Bytes.Span);
-                bytes.AddVarint((ulong)item.Number << 3 | (uint)WireType.EndGroup);
+                bytes.AddTag(item.Number, WireType.EndGroup);
                 break;
             default:
                 bytes.AddNumber(item.Wire, item.Value);

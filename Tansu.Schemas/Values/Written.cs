@@ -70,6 +70,10 @@ public static class Written
             + (scale > 0 ? digits.Insert(digits.Length - (int)scale, ".") : scale < 0 ? $"{digits}e{-scale}" : digits);
     }
 
+    /// <summary>Whether <see cref="IsChanged"/> is false for any text of this float or double.</summary>
+    public static bool IsNeverChanged(double real, bool isFloat) =>
+        real != 0 && Math.Abs(real) < (isFloat ? 1L << 24 : 1L << 53);
+
     /// <summary>
     /// Whether a finite float or double is another number than its text: zero for a tiny number, or another whole
     /// number. A fraction always becomes its nearest neighbour.
@@ -83,7 +87,7 @@ public static class Written
         }
 
         // Programs print the shortest digits that mean the same float, and fill them up with zeros.
-        return mark < 0 && Math.Abs(real) >= (isFloat ? 1L << 24 : 1L << 53)
+        return mark < 0 && !IsNeverChanged(real, isFloat)
             && Unscaled(text, 0) is { } whole
             && whole != new BigInteger(real)
             && whole != Unscaled(real.ToString(Invariant), 0)
