@@ -4,7 +4,7 @@ using Tansu.Tool.Records;
 
 namespace Tansu.Tool.Resending;
 
-/// <summary>A record to resend, with its own copy of the bytes.</summary>
+/// <summary>A record to resend.</summary>
 internal sealed class RecordCopy
 {
     private readonly int? _originalPartition;
@@ -14,10 +14,12 @@ internal sealed class RecordCopy
     /// <param name="record">The record as it is stored.</param>
     /// <param name="codec">The compression of the record's batch, without which the record may be too large.</param>
     /// <param name="target">The topic that gets the record; null for the original topic in its headers.</param>
+    /// <param name="borrows">Whether the record's bytes outlive this object, and so need no copy.</param>
     /// <exception cref="KafkaClientException">The record has no target.</exception>
-    public RecordCopy(TopicPartition source, in Record record, CompressionCodec codec, string? target)
+    public RecordCopy(
+        TopicPartition source, in Record record, CompressionCodec codec, string? target, bool borrows = false)
     {
-        Origin = DeadLetterHeaders.OriginOf(record);
+        Origin = record.Headers.Count == 0 ? null : DeadLetterHeaders.OriginOf(record);
         if (Origin is not null && record is { Key: null, Value: null })
         {
             Rejection = "the dead letter has only headers, and would be resent as an empty record"
@@ -30,21 +32,16 @@ internal sealed class RecordCopy
             Tansu.Codec.ErrorCode.InvalidTopicException,
             $"the record at offset {record.Offset} of partition {source.Partition} has no header with its original "
             + "topic: specify the target topic with --to")));
-        Target = new(Topic, -1);
         SourcePartition = source.Partition;
         _originalPartition = Topic == source.Topic ? source.Partition
             : Topic == Origin?.Topic ? Origin.Partition
             : null;
         Offset = record.Offset;
         Codec = codec;
-        Key = CopyOf(record.Key);
-        Value = CopyOf(record.Value);
-        Headers =
-        [
-            .. from header in record.Headers.ToArray()
-               where !DeadLetterHeaders.IsRetryState(header)
-               select new RecordHeader(header.Key.ToArray(), CopyOf(header.Value)),
-        ];
+        Key = borrows ? record.Key : CopyOf(record.Key);
+        Value = borrows ? record.Value : CopyOf(record.Value);
+        Headers = record.Headers.Count == 0 ? [] : HeadersOf(record, borrows);
+        MostBytes = RecordBatchBuilder.MostBytesOf(Key?.Length ?? 0, Value?.Length ?? 0, Headers);
     }
 
     /// <summary>The topic that gets the record.</summary>
@@ -67,7 +64,7 @@ internal sealed class RecordCopy
     public RecordHeader[] Headers { get; }
 
     /// <summary>The partition that gets the record, once its step has begun.</summary>
-    public TopicPartition Target { get; set; }
+    public TopicPartition Target { get => field ??= new(Topic, -1); set; }
 
     /// <summary>Whether a broker has acknowledged the record.</summary>
     public bool IsSent { get; set; }
@@ -78,13 +75,28 @@ internal sealed class RecordCopy
     public bool IsRejected => Rejection is not null;
 
     /// <summary>An upper limit for the record's size in a batch.</summary>
-    public long MostBytes => RecordBatchBuilder.MostBytesOf(Key?.Length ?? 0, Value?.Length ?? 0, Headers);
+    public long MostBytes { get; }
 
     /// <summary>Returns the record's target partition; null if only the hash of its key can choose one.</summary>
     public int? PartitionAmong(int count) =>
         _originalPartition is { } original && original < count ? original
         : Key is null ? SourcePartition % count
         : null;
+
+    private static RecordHeader[] HeadersOf(in Record record, bool borrows)
+    {
+        var kept = new RecordHeader[record.Headers.Count];
+        var count = 0;
+        foreach (var header in record.Headers)
+        {
+            if (!DeadLetterHeaders.IsRetryState(header))
+            {
+                kept[count++] = borrows ? header : new(header.Key.ToArray(), CopyOf(header.Value));
+            }
+        }
+
+        return count == kept.Length ? kept : kept[..count];
+    }
 
     // A null array would convert to empty bytes instead of null.
     private static ReadOnlyMemory<byte>? CopyOf(ReadOnlyMemory<byte>? field) =>

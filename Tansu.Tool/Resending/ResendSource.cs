@@ -87,6 +87,7 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
     }
 
     /// <summary>Returns the selected records in one partition's ranges, in pieces that may be empty.</summary>
+    /// <remarks>A piece and the bytes of its records are valid until the next piece is requested.</remarks>
     /// <exception cref="KafkaClientException">The ranges cannot be read, or a record has no target.</exception>
     public IAsyncEnumerable<List<RecordCopy>> ReadAsync(ResendRange[] ranges, CancellationToken token) =>
         ReadAsync(ranges, long.MaxValue, token);
@@ -96,38 +97,64 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
     {
         var unread = new Queue<ResendRange>(ranges);
         var span = new ResendRange(ranges[0].SourcePartition, ranges[0].StartOffset, ranges[^1].EndOffset);
+        var piece = new List<RecordCopy>();
+        var bytes = 0L;
         await foreach (var fetched in FetchAsync(span, showsEveryBatch: false, token))
         {
             using var _ = fetched;
-            var piece = new List<RecordCopy>();
-            var bytes = 0L;
             foreach (var batch in fetched.Batches)
             {
                 using var reader = new RecordReader(batch.Bytes);
-                foreach (var record in Within(reader, batch.FromOffset, span.EndOffset))
+                for (RecordReader.Place place = default; Select(reader, batch, ref place) is { } schema;)
                 {
-                    if (count > 0 && Covers(unread, record.Offset) && _times.Contains(record.TimestampMs)
-                        && await AcceptsAsync(batch.Partition, record, token))
-                    {
-                        piece.Add(new(batch.Partition, record, batch.Header.Codec, task.TargetTopic));
-                        bytes += piece[^1].MostBytes;
-                        count--;
-                    }
+                    await decoder!.FetchAsync(schema, token);
                 }
 
                 if (bytes >= PieceBytes)
                 {
                     yield return piece;
-                    piece = [];
+                    piece.Clear();
                     bytes = 0;
                 }
             }
 
             yield return piece;
+            piece.Clear();
+            bytes = 0;
             if (count == 0)
             {
                 yield break;
             }
+        }
+
+        // Adds a batch's matches to the piece. Stops before a record whose schema is missing, and returns that schema.
+        NamedSchema? Select(RecordReader reader, FetchedBatch batch, ref RecordReader.Place place)
+        {
+            // Uncompressed records lie in the fetched bytes, which outlive the piece.
+            var codec = batch.Header.Codec;
+            for (var records = reader.From(place); records.MoveNext(); place = records.Next)
+            {
+                var record = records.Current;
+                if (count == 0 || record.Offset < batch.FromOffset || record.Offset >= span.EndOffset
+                    || !Covers(unread, record.Offset) || !_times.Contains(record.TimestampMs))
+                {
+                    continue;
+                }
+
+                if (decoder?.Missing(batch.Partition.Topic, record) is { } schema)
+                {
+                    return schema;
+                }
+
+                if (_filter.Accepts(batch.Partition, record))
+                {
+                    piece.Add(new(batch.Partition, record, codec, task.TargetTopic, codec == CompressionCodec.None));
+                    bytes += piece[^1].MostBytes;
+                    count--;
+                }
+            }
+
+            return null;
         }
     }
 
@@ -209,15 +236,5 @@ internal sealed class ResendSource(KafkaClient client, ResendTask task, RecordDe
         }
 
         return records;
-    }
-
-    private async ValueTask<bool> AcceptsAsync(TopicPartition partition, Record record, CancellationToken token)
-    {
-        while (decoder?.Missing(partition.Topic, record) is { } schema)
-        {
-            await decoder.FetchAsync(schema, token);
-        }
-
-        return _filter.Accepts(partition, record);
     }
 }

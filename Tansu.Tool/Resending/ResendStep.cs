@@ -9,14 +9,18 @@ namespace Tansu.Tool.Resending;
 /// </summary>
 /// <param name="records">The records in the order of their source, with their target partitions.</param>
 /// <param name="write">Writes the batches of a topic.</param>
+/// <param name="spare">Written batches of earlier steps, whose memory is used again.</param>
 /// <param name="clock">The source of the new timestamps.</param>
-internal sealed class ResendStep(List<RecordCopy> records, BatchWriter write, TimeProvider clock)
+internal sealed class ResendStep(
+    List<RecordCopy> records, BatchWriter write, Stack<ProducerBatch> spare, TimeProvider clock)
 {
     /// <summary>The rounds after which a step with a known rejection stops looking for more.</summary>
     private const int MaxRounds = 32;
 
     /// <summary>A broker may report only a batch's first invalid record, so later batches are small.</summary>
     private const int RecordsWhileSkipping = 64;
+
+    private const int MaxSpareBatches = 8;
 
     /// <summary>The most records in a partition's next batch, while halving it finds the rejected one.</summary>
     private readonly Dictionary<TopicPartition, int> _limits = [];
@@ -78,7 +82,12 @@ internal sealed class ResendStep(List<RecordCopy> records, BatchWriter write, Ti
     private Lane LaneOf(IGrouping<TopicPartition, RecordCopy> sendable)
     {
         RecordCopy[] taken = [.. sendable.Take(_limits.GetValueOrDefault(sendable.Key, int.MaxValue))];
-        var batch = new ProducerBatch(taken[0].Codec) { Partition = sendable.Key.Partition, IsLost = true };
+        var batch = spare.TryPop(out var used) && used.Writer.Codec == taken[0].Codec ? used : new(taken[0].Codec);
+        batch.Writer.Reset();
+        batch.Partition = sendable.Key.Partition;
+        batch.IsLost = true;
+        batch.IsInDoubt = false;
+        batch.Result = null;
         var nowMs = clock.GetUtcNow().ToUnixTimeMilliseconds();
         foreach (var record in taken)
         {
@@ -95,6 +104,11 @@ internal sealed class ResendStep(List<RecordCopy> records, BatchWriter write, Ti
             foreach (var ofTopic in lanes.GroupBy(static lane => lane.Target.Topic, static lane => lane.Batch))
             {
                 await write(ofTopic.Key, [.. ofTopic]);
+            }
+
+            foreach (var lane in lanes.Take(MaxSpareBatches - spare.Count))
+            {
+                spare.Push(lane.Batch);
             }
         }
         catch (KafkaClientException)

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using Tansu.Client;
 using Tansu.Codec;
@@ -15,12 +16,17 @@ internal delegate Task BatchWriter(string topic, ProducerBatch[] batches);
 /// <summary>A topic that gets records, and their numbers.</summary>
 internal sealed record ResendTarget(string Topic, int PartitionCount, int BatchBytes, KeyPartitioner Keys)
 {
+    private TopicPartition? _last;
+
     public long Planned { get; set; }
 
     public long Resent { get; set; }
 
     /// <summary>The remarks about the partitions of keys.</summary>
     public string[] Notes => Keys.Note is { } note ? [note] : [];
+
+    /// <summary>Returns a partition. Records in a row usually have the same one, and so share the object.</summary>
+    public TopicPartition At(int partition) => _last?.Partition == partition ? _last : _last = new(Topic, partition);
 }
 
 /// <summary>
@@ -40,6 +46,8 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, Func<strin
 
     private readonly SortedDictionary<string, ResendTarget> _targets = new(StringComparer.Ordinal);
     private readonly List<(int Partition, long Offset, string Reason)> _rejected = [];
+    private readonly Stack<ProducerBatch> _spareBatches = [];
+    private ResendTarget? _lastTarget;
     private int _listed;
 
     /// <summary>Whether rejected records are skipped, and so are no failure.</summary>
@@ -64,7 +72,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, Func<strin
         foreach (var record in records.Where(static record => !record.IsRejected))
         {
             var topic = record.Topic;
-            if (!_targets.TryGetValue(topic, out var target))
+            if (FindTarget(topic) is not { } target)
             {
                 var all = await new TypedNames(client, TextWriter.Null).PartitionsAsync([topic], [], cancellationToken);
                 var limits = await TopicLimits.ReadAsync(client, topic, cancellationToken);
@@ -73,7 +81,11 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, Func<strin
                 _targets.Add(topic, target);
             }
 
-            await PartitionOfAsync(record, target, cancellationToken);
+            if (!target.Keys.IsChecked)
+            {
+                await PartitionOfAsync(record, target, cancellationToken);
+            }
+
             target.Planned++;
         }
     }
@@ -83,7 +95,10 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, Func<strin
     public async Task SendStepAsync(Queue<RecordCopy> unsent)
     {
         var records = await TakeStepAsync(unsent);
-        var step = new ResendStep(records, write, client.Options.TimeProvider) { SkipsRejected = SkipsRejected };
+        var step = new ResendStep(records, write, _spareBatches, client.Options.TimeProvider)
+        {
+            SkipsRejected = SkipsRejected,
+        };
         try
         {
             await step.RunAsync();
@@ -92,7 +107,7 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, Func<strin
         {
             PossibleDuplicates = step.InDoubt;
             KeepRejections(records);
-            records.ForEach(record => _targets[record.Topic].Resent += record.IsSent ? 1 : 0);
+            records.ForEach(record => FindTarget(record.Topic)!.Resent += record.IsSent ? 1 : 0);
         }
     }
 
@@ -151,25 +166,28 @@ internal sealed class Resender(KafkaClient client, BatchWriter write, Func<strin
         record.PartitionAmong(target.PartitionCount)
         ?? await target.Keys.PartitionOfAsync(record.Key.GetValueOrDefault(), token);
 
+    private ResendTarget? FindTarget(string topic) =>
+        _lastTarget?.Topic == topic ? _lastTarget : _lastTarget = _targets.GetValueOrDefault(topic);
+
     private void KeepRejections(IEnumerable<RecordCopy> records) => _rejected.AddRange(
         from one in records where one.IsRejected select (one.SourcePartition, one.Offset, one.Rejection!));
 
     private async Task<List<RecordCopy>> TakeStepAsync(Queue<RecordCopy> unsent)
     {
-        var records = new List<RecordCopy>();
+        var records = new List<RecordCopy>(Math.Min(unsent.Count, MaxStepRecords));
         var sizes = new Dictionary<TopicPartition, long>();
         while (records.Count < MaxStepRecords && unsent.TryPeek(out var record))
         {
-            var target = _targets.GetValueOrDefault(record.Topic) ?? throw new KafkaClientException(
+            var target = FindTarget(record.Topic) ?? throw new KafkaClientException(
                 new KafkaError(ErrorCode.InvalidTopicException, $"topic {record.Topic} was not in the preview"));
-            record.Target = new(target.Topic, await PartitionOfAsync(record, target, CancellationToken.None));
-            var bytes = sizes.GetValueOrDefault(record.Target, RecordBatchHeader.Length) + record.MostBytes;
-            if (bytes > target.BatchBytes && sizes.ContainsKey(record.Target))
+            record.Target = target.At(await PartitionOfAsync(record, target, CancellationToken.None));
+            ref var bytes = ref CollectionsMarshal.GetValueRefOrAddDefault(sizes, record.Target, out var hasOthers);
+            bytes += record.MostBytes;
+            if (hasOthers && RecordBatchHeader.Length + bytes > target.BatchBytes)
             {
                 break;
             }
 
-            sizes[record.Target] = bytes;
             records.Add(unsent.Dequeue());
         }
 

@@ -22,7 +22,8 @@ internal sealed class KeyPartitioner(KafkaClient client, string topic, int parti
     /// <summary>The sampled keys by their checksums, with the hashes that give the partition of each.</summary>
     private readonly Dictionary<(int Partition, uint Key), KeyHash[]> _fits = [];
 
-    private bool _isChecked = !checks || partitionCount == 1;
+    /// <summary>Whether the hash needs no further check.</summary>
+    public bool IsChecked { get; private set; } = !checks || partitionCount == 1;
 
     /// <summary>The largest decompressed batch.</summary>
     public int MaxBatchBytes { get; init; } = Compression.DefaultMaxDecompressedBytes;
@@ -37,10 +38,10 @@ internal sealed class KeyPartitioner(KafkaClient client, string topic, int parti
     /// <exception cref="KafkaClientException">The sample contradicts the hash, or cannot be read.</exception>
     public async ValueTask<int> PartitionOfAsync(ReadOnlyMemory<byte> key, CancellationToken token)
     {
-        if (!_isChecked)
+        if (!IsChecked)
         {
             await CheckAsync(token);
-            _isChecked = true;
+            IsChecked = true;
         }
 
         return hash.PartitionOf(key.Span, partitionCount);

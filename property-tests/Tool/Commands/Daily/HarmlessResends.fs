@@ -78,7 +78,10 @@ let private steps (seed: int) =
             ]
 
         try
-            ResendStep(piece, BatchWriter write, TimeProvider.System).RunAsync().GetAwaiter().GetResult()
+            let step =
+                ResendStep(piece, BatchWriter write, Collections.Generic.Stack(), TimeProvider.System)
+
+            step.RunAsync().GetAwaiter().GetResult()
         with :? KafkaClientException ->
             ()
 
@@ -251,7 +254,11 @@ let private times (user: User, _) =
 
     expectFailure "a relative time" (resend user "source --from -1h --to recent --resume 0:3-7")
 
-    for flags, advice in [ "--from -1h", "--from [^ ']+Z"; "--where timestamp>-1h", "--where 'timestamp>[^ ']+Z'" ] do
+    for flags, advice in
+        [
+            "--from -1h", "--from [^ ']+Z"
+            "--where timestamp>-1h", "--where 'timestamp>[^ ']+Z'"
+        ] do
         let preview = user.Resend $"source {flags} --to recent --dry-run"
         Expect.isMatch preview.Output $"replace the relative time by {advice}\\.\n" flags
 
