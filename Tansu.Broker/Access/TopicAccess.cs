@@ -152,8 +152,8 @@ internal class TopicAccess(BrokerAccess common) : CatalogAccess(common)
     public TopicSettings ConfigsOf(Topic topic) => TopicDirectory.ConfigsOf(topic);
 
     /// <summary>All configurations of a topic, as DescribeConfigs shows them.</summary>
-    public IEnumerable<DescribedConfig> DescribeConfigs(Topic topic) =>
-        DescribedConfig.OfTopic(Cluster.Catalog, topic);
+    public IEnumerable<DescribedConfig> DescribeConfigs(Topic topic, IEnumerable<ConfigDefinition>? only = null) =>
+        DescribedConfig.OfTopic(Cluster.Catalog, topic, only ?? TopicConfig.definitions);
 
     /// <inheritdoc cref="TopicDirectory.CatchUpAsync"/>
     public ValueTask<bool> CatchUpAsync(TimeSpan maxAge, IEnumerable<ClusterShard> shards) =>

@@ -29,12 +29,14 @@ internal sealed class DescribeConfigsHandler(
 
         // Tools read back what they have written, perhaps through another broker.
         await topicAccess.CatchUpCatalogAsync();
+        var shared = new SharedConfigs();
         await topicAccess.Messages.HoldResponseAsync(
-            context, request.Resources.SelectMany(resource => Describe(context, request, resource).Configs).Select(BytesOf));
+            context,
+            request.Resources.SelectMany(one => Describe(context, request, one, shared).Configs).Select(BytesOf));
 
         var results = Array.ConvertAll(request.Resources, resource =>
         {
-            var result = Describe(context, request, resource);
+            var result = Describe(context, request, resource, shared);
             result.ResourceType = resource.ResourceType;
             result.ResourceName = resource.ResourceName;
             return result;
@@ -45,7 +47,8 @@ internal sealed class DescribeConfigsHandler(
     private DescribeConfigsResponse.DescribeConfigsResult Describe(
         RequestContext context,
         DescribeConfigsRequest request,
-        DescribeConfigsRequest.DescribeConfigsResource resource)
+        DescribeConfigsRequest.DescribeConfigsResource resource,
+        SharedConfigs shared)
     {
         var type = (ConfigResourceType)resource.ResourceType;
         var (owner, name) = ConfigResources.ProtectedBy(type, resource.ResourceName);
@@ -61,7 +64,7 @@ internal sealed class DescribeConfigsHandler(
 
         return type switch
         {
-            ConfigResourceType.Topic => DescribeTopic(context, request, resource),
+            ConfigResourceType.Topic => DescribeTopic(context, request, resource, shared),
             ConfigResourceType.Group => DescribeGroup(context, request, resource),
             _ => DescribeBroker(context, request, resource, type),
         };
@@ -80,7 +83,8 @@ internal sealed class DescribeConfigsHandler(
     private DescribeConfigsResponse.DescribeConfigsResult DescribeTopic(
         RequestContext context,
         DescribeConfigsRequest request,
-        DescribeConfigsRequest.DescribeConfigsResource resource)
+        DescribeConfigsRequest.DescribeConfigsResource resource,
+        SharedConfigs shared)
     {
         var valid = TopicName.validate(resource.ResourceName);
         if (valid.IsError)
@@ -94,11 +98,26 @@ internal sealed class DescribeConfigsHandler(
             return Failed(error, null);
         }
 
-        // MirrorMaker skips read-only configurations. If it copied Tansu's own, Kafka would reject the whole topic.
-        return Select(request, resource, topicAccess.DescribeConfigs(topic).Select(config =>
-            TopicConfig.unknownToKafka.Contains(config.Name) && !context.Connection.IsOwnTool
-                ? config with { IsReadOnly = true }
-                : config));
+        var keys = resource.ConfigurationKeys ?? [];
+        if (shared.Keys is null || !shared.Keys.AsSpan().SequenceEqual(keys))
+        {
+            shared.Keys = keys;
+            shared.Definitions = [.. TopicConfig.definitions.Where(one => IsWanted(resource, one.Name))];
+            shared.Overrides = null;
+        }
+
+        if (!topic.Configs.Equals(shared.Overrides))
+        {
+            // MirrorMaker skips read-only configurations. If it copied Tansu's own, Kafka would reject the whole topic.
+            var configs = topicAccess.DescribeConfigs(topic, shared.Definitions).Select(config =>
+                !context.Connection.IsOwnTool && TopicConfig.unknownToKafka.Contains(config.Name)
+                    ? config with { IsReadOnly = true }
+                    : config);
+            shared.Configs = Select(request, resource, configs).Configs;
+            shared.Overrides = topic.Configs;
+        }
+
+        return new() { Configs = shared.Configs };
     }
 
     private DescribeConfigsResponse.DescribeConfigsResult DescribeGroup(
@@ -166,4 +185,16 @@ internal sealed class DescribeConfigsHandler(
 
     private static DescribeConfigsResponse.DescribeConfigsResult Failed(ErrorCode error, string? message) =>
         new() { ErrorCode = error, ErrorMessage = message };
+
+    /// <summary>The last topic's description, which the next one shares if it has the same overrides.</summary>
+    private sealed class SharedConfigs
+    {
+        public string[]? Keys { get; set; }
+
+        public ConfigDefinition[] Definitions { get; set; } = [];
+
+        public object? Overrides { get; set; }
+
+        public DescribeConfigsResponse.DescribeConfigsResourceResult[] Configs { get; set; } = [];
+    }
 }

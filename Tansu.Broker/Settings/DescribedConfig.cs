@@ -30,8 +30,9 @@ internal sealed record DescribedConfig(
     /// <summary>The source of the value in force.</summary>
     public ConfigSource Source => Synonyms.Length == 0 ? ConfigSource.Default : Synonyms[0].Source;
 
-    /// <summary>Returns all configurations of a topic.</summary>
-    public static IEnumerable<DescribedConfig> OfTopic(CatalogState catalog, Topic topic) => TopicConfig.definitions
+    /// <summary>Returns those of some configurations that a topic has.</summary>
+    public static IEnumerable<DescribedConfig> OfTopic(
+        CatalogState catalog, Topic topic, IEnumerable<ConfigDefinition> definitions) => definitions
         .Where(definition => !definition.IsInternal || topic.Configs.ContainsKey(definition.Name))
         .Select(definition =>
         {

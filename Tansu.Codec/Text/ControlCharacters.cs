@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Globalization;
 using System.Text;
 
@@ -15,9 +14,6 @@ public static class ControlCharacters
     private const string OfUnicode =
         "\u2028\u2029\u061c\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069";
 
-    private static readonly SearchValues<char> All = SearchValues.Create(
-        [.. Enumerable.Range(0, 0xa0).Select(static code => (char)code).Where(char.IsControl), .. OfUnicode]);
-
     /// <summary>Escapes all of them, so that the text stays on its line.</summary>
     public static string EscapeLine(string text) => Escape(text, kept: "");
 
@@ -26,24 +22,24 @@ public static class ControlCharacters
 
     private static string Escape(string text, string kept)
     {
-        if (!text.AsSpan().ContainsAny(All))
-        {
-            return text;
-        }
+        StringBuilder? escaped = null;
+        var copied = 0;
 
-        var escaped = new StringBuilder();
-        foreach (var character in text)
+        // A search for a range is faster than one for a set, and skips all of printable ASCII.
+        for (var at = 0; text.AsSpan(at).IndexOfAnyExceptInRange(' ', '~') is >= 0 and var plain; at++)
         {
-            if (All.Contains(character) && !kept.Contains(character, StringComparison.Ordinal))
+            at += plain;
+            if (IsEscaped(text[at]) && !kept.Contains(text[at], StringComparison.Ordinal))
             {
-                escaped.Append(CultureInfo.InvariantCulture, $"\\u{(int)character:x4}");
-            }
-            else
-            {
-                escaped.Append(character);
+                escaped ??= new();
+                escaped.Append(text.AsSpan(copied..at)).Append(CultureInfo.InvariantCulture, $"\\u{(int)text[at]:x4}");
+                copied = at + 1;
             }
         }
 
-        return escaped.ToString();
+        return escaped?.Append(text.AsSpan(copied)).ToString() ?? text;
     }
+
+    private static bool IsEscaped(char character) =>
+        char.IsControl(character) || OfUnicode.Contains(character, StringComparison.Ordinal);
 }

@@ -52,6 +52,7 @@ internal sealed class TextTable(params string[] headings)
         }
 
         int[] moved = [.. Enumerable.Range(0, headings.Length).Except(shown)];
+        var line = new char[shown.Sum(column => widths[column] + Gap.Length)];
         var text = new StringBuilder();
         Append(headings);
         foreach (var row in _rows)
@@ -67,13 +68,15 @@ internal sealed class TextTable(params string[] headings)
 
         void Append(string[] row)
         {
-            var line = new StringBuilder();
+            line.AsSpan().Fill(' ');
+            var start = 0;
             foreach (var column in shown)
             {
-                line.Append(isNumeric[column] ? row[column].PadLeft(widths[column]) : row[column].PadRight(widths[column])).Append(Gap);
+                row[column].CopyTo(line.AsSpan(start + (isNumeric[column] ? widths[column] - row[column].Length : 0)));
+                start += widths[column] + Gap.Length;
             }
 
-            text.Append(line.ToString().TrimEnd()).Append('\n');
+            text.Append(line.AsSpan().TrimEnd()).Append('\n');
         }
     }
 
