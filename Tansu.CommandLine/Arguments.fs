@@ -3,7 +3,6 @@
 module internal Tansu.CommandLine.Arguments
 
 open System
-open System.Text.RegularExpressions
 open Tansu.CommandLine.Splitter
 
 /// Returns the flags of a broker with their last values. Reads only up to `--help` or the first mistake.
@@ -50,8 +49,9 @@ let private validated (command: ClientCommand) (arguments: string array) (typed:
 
     // In `--execute=false` the value would pass for a name, and the command would act.
     for argument in arguments do
-        if Regex.IsMatch(argument, "^--(execute|yes|dry-run)=") then
-            refuse $"{(halves argument)[0]} takes no value"
+        match argument.Split('=', 2) with
+        | [| ("--execute" | "--yes" | "--dry-run") as flag; _ |] -> refuse $"{flag} takes no value"
+        | _ -> ()
 
     for flag, value in needed do
         let isValued (argument: string) =

@@ -54,6 +54,9 @@ module internal Variables =
         typed = name
         || (name.Length > 10
             && abs (name.Length - typed.Length) <= 1
+            // A single mistake cannot change both ends.
+            && (typed.AsSpan().StartsWith(name.AsSpan(0, 4))
+                || typed.AsSpan().EndsWith(name.AsSpan(name.Length - 4)))
             && Spelling.mistakes typed name <= 1)
 
     /// Finds the known name that another one nearly is.

@@ -34,9 +34,11 @@ let wordsOf (text: string) =
     List.ofArray (text.Split(' ', StringSplitOptions.RemoveEmptyEntries))
 
 let private ofWord (word: string) (pattern: string) : Values option =
-    if not (pattern.Contains '<') then
-        if word = pattern then Some [] else None
-    else
+    match pattern.IndexOf '<' with
+    | -1 -> if word = pattern then Some [] else None
+    // Most command lines have no alias, and should not wait for a regular expression.
+    | start when String.CompareOrdinal(word, 0, pattern, 0, start) <> 0 -> None
+    | _ ->
         let capture (found: Match) =
             $"(?{found.Value}{expressionOf found.Groups[1].Value})"
 
@@ -55,6 +57,8 @@ let rec ofWords (patterns: string list) (words: string list) : (Values * string 
     match patterns, words with
     | [], _ -> Some([], words)
     | _, [] -> None
+    // A fixed word is cheaper to compare than the placeholder before it.
+    | _ :: next :: _, _ :: word :: _ when next.IndexOfAny [| '<'; '|' |] < 0 && word <> next -> None
     | pattern :: patterns, word :: words ->
         match List.tryPick (ofWord word) (List.ofArray (pattern.Split '|')) with
         | Some values -> ofWords patterns words |> Option.map (fun (more, rest) -> values @ more, rest)

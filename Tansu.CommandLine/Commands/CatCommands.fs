@@ -7,7 +7,10 @@ open Tansu.CommandLine.RecordFlags
 
 /// Replaces the escapes \n, \r, \t, \0, \\ and \xNN, which .NET's patterns have too. Any other text stays.
 let private unescape (text: string) =
-    Regex.Replace(text, @"\\([nrt0\\]|x[0-7][0-9A-Fa-f])", fun escape -> Regex.Unescape escape.Value)
+    if text.Contains '\\' then
+        Regex.Replace(text, @"\\([nrt0\\]|x[0-7][0-9A-Fa-f])", fun escape -> Regex.Unescape escape.Value)
+    else
+        text
 
 let private partitioner (others: string list) =
     // The longer names are those of librdkafka's setting.

@@ -16,27 +16,44 @@ module internal Value =
         else
             Error "1 to 100 letters, digits, '.', '_', '-', '+', '/' or '='"
 
+    // Every command reads an address, and the first regular expression would slow its start.
     let endpointOn (defaultPort: int) (lowestPort: int) (text: string) : Result<Endpoint, string> =
-        let allowed = $"tcp://host:port with a port from {lowestPort} to 65535"
+        let isHost (host: string) =
+            if host.StartsWith '[' && host.EndsWith ']' then
+                let address = host.Substring(1, host.Length - 2)
 
-        let matched =
-            Regex.Match(text, @"^tcp://(?:\[([0-9A-Fa-f:.%]+)\]|([^\[\]:/@?#\s]+))(?::([0-9]{1,5}))?/?\z")
-
-        let group (index: int) = matched.Groups[index].Value
-        let host = if group 1 <> "" then group 1 else group 2
-
-        let isAddress = group 1 = "" || fst (Net.IPAddress.TryParse(group 1))
-
-        let port =
-            if group 3 = "" then
-                defaultPort
+                String.forall (fun letter -> Char.IsAsciiHexDigit letter || ":.%".Contains letter) address
+                && fst (Net.IPAddress.TryParse address)
             else
-                Int32.Parse(group 3, CultureInfo.InvariantCulture)
+                host <> ""
+                && not (String.exists (fun letter -> Char.IsWhiteSpace letter || "[]:/@?#".Contains letter) host)
 
-        if matched.Success && isAddress && port >= lowestPort && port <= 65535 then
-            Ok { Host = host; Port = port }
+        let portOf (digits: string) =
+            if
+                digits.Length >= 1
+                && digits.Length <= 5
+                && String.forall Char.IsAsciiDigit digits
+            then
+                Int32.Parse(digits, CultureInfo.InvariantCulture)
+            else
+                -1
+
+        let bare =
+            if text.EndsWith '/' then
+                text.Remove(text.Length - 1)
+            else
+                text
+
+        let host, port =
+            match bare.LastIndexOf ':' with
+            | _ when not (bare.StartsWith("tcp://", StringComparison.Ordinal)) -> "", -1
+            | colon when colon < "tcp://".Length || bare.EndsWith ']' -> bare.Substring "tcp://".Length, defaultPort
+            | colon -> bare.Remove(colon).Substring "tcp://".Length, portOf (bare.Substring(colon + 1))
+
+        if isHost host && port >= lowestPort && port <= 65535 then
+            Ok { Host = host.Trim('[', ']'); Port = port }
         else
-            Error allowed
+            Error $"tcp://host:port with a port from {lowestPort} to 65535"
 
     let endpoint = endpointOn 9092
 
