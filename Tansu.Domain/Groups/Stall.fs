@@ -52,7 +52,9 @@ module Stall =
     /// Members can join and leave between two samples, as in a crash or a short job. Their subscriptions are then
     /// unknown, so only the topics of the last run that committed count.
     let private lastCommittedTopicsOf (group: Group) : Func<TopicId, string, bool> =
-        let lastMs = group.Offsets.Values |> Seq.fold (fun ms one -> max ms one.CommitTimeMs) 0L
+        let lastMs =
+            group.Offsets.Values |> Seq.fold (fun ms one -> max ms one.CommitTimeMs) 0L
+
         let topics = Collections.Generic.HashSet<TopicId>()
 
         for KeyValue(key, offset) in group.Offsets do
@@ -75,7 +77,12 @@ module Stall =
             AsOfMs = asOfMs
             EndsMs = endsMs
             HasSeenMembers = not group.Members.IsEmpty
-            Reads = lazy (if group.Members.IsEmpty then lastCommittedTopicsOf group else topicsOf group)
+            Reads =
+                lazy
+                    (if group.Members.IsEmpty then
+                         lastCommittedTopicsOf group
+                     else
+                         topicsOf group)
         }
 
         match known with

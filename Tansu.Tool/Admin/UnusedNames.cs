@@ -42,8 +42,8 @@ internal sealed class UnusedNames(KafkaClient client, CommandOutput output, long
             row => (row.Group, KafkaAdmin.Passes(row, states, types) ? row.Use : null),
             token);
         output.Notice("only members and commits count as use. A client that just reads a group's offsets is not seen");
-        NoteUndetermined("group", "the last use is unknown (no member or commit ever, or its topics are being read and its "
-            + "last commit was a reset or came from a consumer with assign())");
+        NoteUndetermined("group", "the last use is unknown (no member or commit ever, or its topics are being read "
+            + "and its last commit was a reset or came from a consumer with assign())");
         return [.. rows.Select(KafkaAdmin.ListedOf)];
     }
 

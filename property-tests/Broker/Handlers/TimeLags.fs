@@ -444,7 +444,10 @@ let private runPeriodically (rig: Rig) (hasBacklog: bool) (isShort: bool) =
         if isShort then
             let! _ = create node "old" 1
             let! _ = GroupRequests.commit node (commitRequest "g" "old" [ 0, 0L ])
-            let! _ = node.Do(fun desk -> desk.Produce("old", [ 0, batchAt CompressionCodec.None 1L 5 10 ]))
+
+            let! _ =
+                node.Do(fun desk -> desk.Produce("old", [ 0, batchAt CompressionCodec.None 1L 5 10 ]))
+
             ()
 
         for run in 1L .. 8L do
