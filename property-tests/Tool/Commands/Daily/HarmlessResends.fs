@@ -78,7 +78,10 @@ let private steps (seed: int) =
             ]
 
         try
-            ResendStep(piece, BatchWriter write, TimeProvider.System).RunAsync().GetAwaiter().GetResult()
+            let step =
+                ResendStep(piece, BatchWriter write, Collections.Generic.Stack(), TimeProvider.System)
+
+            step.RunAsync().GetAwaiter().GetResult()
         with :? KafkaClientException ->
             ()
 
@@ -250,6 +253,14 @@ let private times (user: User, _) =
         Expect.equal (String.concat " " (values user flags)) expected flags
 
     expectFailure "a relative time" (resend user "source --from -1h --to recent --resume 0:3-7")
+
+    for flags, advice in
+        [
+            "--from -1h", "--from [^ ']+Z"
+            "--where timestamp>-1h", "--where 'timestamp>[^ ']+Z'"
+        ] do
+        let preview = user.Resend $"source {flags} --to recent --dry-run"
+        Expect.isMatch preview.Output $"replace the relative time by {advice}\\.\n" flags
 
 let private search (user: User, _) =
     user.Run "topic create source -p 3"
