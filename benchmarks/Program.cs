@@ -11,6 +11,7 @@ var benchmarks = new Dictionary<string, Func<string[], Task<int>>>(StringCompare
     ["files"] = FilesBenchmark.RunAsync,
     ["fleet"] = FleetBenchmark.RunAsync,
     ["http"] = HttpBenchmark.RunAsync,
+    ["jobs"] = JobsBenchmark.RunAsync,
     ["readme"] = ReadmeBenchmark.RunAsync,
     ["slow-links"] = SlowLinksBenchmark.RunAsync,
     ["standby"] = StandbyBenchmark.RunAsync,

@@ -25,7 +25,9 @@ internal static class ApacheKafka
     /// <param name="home">The folder of the release.</param>
     /// <param name="directory">An empty directory.</param>
     /// <param name="setting">A further line for the node's settings.</param>
-    public static Func<Task<OtherProcess>> Prepare(string home, string directory, string setting)
+    /// <param name="options">Further options for Java.</param>
+    public static Func<Task<OtherProcess>> Prepare(
+        string home, string directory, string setting, params string[] options)
     {
         var (port, controller) = (Scratch.FreePort(), Scratch.FreePort());
         var settings = Path.Combine(directory, "server.properties");
@@ -39,7 +41,7 @@ internal static class ApacheKafka
             offsets.topic.replication.factor=1
             {setting}
             """);
-        string[] java = [.. JavaOptions, "-cp", Path.Combine(home, "libs", "*")];
+        string[] java = [.. JavaOptions, .. options, "-cp", Path.Combine(home, "libs", "*")];
         string[] format = [.. java, "kafka.tools.StorageTool", "format", "-t", "TansuBenchmarkClusterA", "-c", settings];
         using var formatting = Process.Start(new ProcessStartInfo("java", format) { RedirectStandardOutput = true })!;
         var said = formatting.StandardOutput.ReadToEnd();

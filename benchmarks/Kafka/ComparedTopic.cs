@@ -10,10 +10,11 @@ internal sealed record ComparedTopic(OtherProcess Broker, string Name, int Parti
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     /// <summary>Creates a topic, as soon as the broker has started, and waits until all its partitions serve.</summary>
-    public static ComparedTopic Create(OtherProcess broker, string name, int partitions)
+    public static ComparedTopic Create(
+        OtherProcess broker, string name, int partitions, params (string Name, string Value)[] configs)
     {
         var topic = new ComparedTopic(broker, name, partitions);
-        Retry(() => new LimitRun(broker, 0).CreateTopics([name], partitions));
+        Retry(() => new LimitRun(broker, 0).CreateTopics([name], partitions, configs));
         Retry(() => topic.EndOffsets());
         return topic;
     }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs a server or a client for the tests, unless it is there, and says so first.
-#   `install.sh kcat|openssl|promtool|prometheus|iproute2|nftables|bindfs|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|platformatic|python-clients|aiokafka|black|old-librdkafka|sarama|haproxy|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|curl|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|testcontainers|seaweedfs|spark|strace|clang-format|debootstrap|podman|debian-SUITE|released-COMMIT|last-release`.
+#   `install.sh kcat|openssl|promtool|prometheus|iproute2|nftables|bindfs|java|postgres|pgbouncer|ceph|minio|rclone|moto|kafkajs|platformatic|python-clients|aiokafka|black|old-librdkafka|sarama|haproxy|confluent|azurite|chromium|eslint|shellcheck|mypy|actionlint|curl|jq|kubernetes|dotnet8|wine|pyiceberg|deltalake|clickhouse|mysql|compose|testcontainers|seaweedfs|spark|strace|clang-format|debootstrap|podman|benchmark-peers|debian-SUITE|released-COMMIT|last-release`.
 # Packages come from apt-get, which needs root or sudo without a password, and from npm, conda-forge and NuGet.
 # All clones share those in the user's cache folder, and get symbolic links to them.
 set -euo pipefail
@@ -156,6 +156,11 @@ dotnet8) conda dotnet8 --no-deps dotnet-sdk=8.0.408 dotnet-runtime=8.0.15 dotnet
 pyiceberg) conda pyiceberg pyiceberg=0.11.1 "${pyarrow[@]}" ;;
 deltalake) conda deltalake deltalake=1.5.0 "${pyarrow[@]}" ;;
 clickhouse) modules ../Lake/Readers/clickhouse ;;
+benchmark-peers)
+    packages kcat kcat
+    modules ../../benchmarks/Jobs/peers
+    conda duckdb python-duckdb=1.5.1
+    ;;
 mysql) conda mysql mysql-server=9.6 mysql-client=9.6 ;;
 compose) conda compose docker-compose ;;
 # The version in compose.yaml.
