@@ -15,7 +15,7 @@ internal static class SchemaJobs
         Show("Iceberg from plain JSON", JobUnit.Record, ours / Orders.Count, "DuckDB", peer);
 
         var (broker, topic) = await WithSchemaAsync(run, "order.json --type json");
-        broker.Shell($"tansu cat produce {topic} --value-subject orders <orders");
+        broker.Shell($"tansu cat produce {topic} --value-subject {topic}-value <orders");
         ours = await TableAsync(broker, topic, "", Orders.Count);
         Show("Iceberg from JSON with a schema", JobUnit.Record, ours / Orders.Count, "DuckDB", peer);
     }
@@ -42,14 +42,14 @@ internal static class SchemaJobs
     /// <summary>Counts only the time that validation adds to producing.</summary>
     public static async Task ValidationAsync(JobRun run)
     {
-        var (broker, _) = await WithSchemaAsync(run, "order.json --type json");
+        var (broker, topic) = await WithSchemaAsync(run, "order.json --type json");
         var batches = Orders.Batches(size: 180, count: 1800, repeats: 40, prefix: "\0\0\0\0\u0001");
         var plain = Cost(broker, 2, RecordJobs.Producing(broker, batches, 72_000));
         (string, string)[] configs =
         [
             ("confluent.value.schema.validation", "true"),
             ("tansu.schema.validation", "data"),
-            ("tansu.value.schema.subject", "orders"),
+            ("tansu.value.schema.subject", $"{topic}-value"),
         ];
         var validated = Cost(broker, 2, RecordJobs.Producing(broker, batches, 72_000, configs));
         var peer = broker.SecondsOf("node \"$PEERS/validate.js\" <orders") / Orders.Count;
@@ -59,7 +59,7 @@ internal static class SchemaJobs
     public static async Task ProtobufAsync(JobRun run)
     {
         var (broker, topic) = await WithSchemaAsync(run, "order.proto --type protobuf");
-        var ours = Cost(broker, $"tansu cat produce {topic} --value-subject orders <orders", Orders.Count);
+        var ours = Cost(broker, $"tansu cat produce {topic} --value-subject {topic}-value <orders", Orders.Count);
         var peer = $"node \"$PEERS/encode.js\" <orders >encoded && kcat -b $B -P -t {topic} -D @@END@@ -l encoded";
         var theirs = Cost(broker, peer, Orders.Count);
         Show("`cat produce` with Protobuf", JobUnit.Record, ours, "protobuf.js and kcat", theirs);
@@ -69,8 +69,9 @@ internal static class SchemaJobs
     {
         var broker = await run.TansuAsync();
         broker.Write("orders", Orders.Lines);
-        broker.Shell($"tansu schema register orders \"$PEERS\"/{schema}");
-        return (broker, broker.NewTopic());
+        var topic = broker.NewTopic();
+        broker.Shell($"tansu schema register {topic}-value \"$PEERS\"/{schema}");
+        return (broker, topic);
     }
 
     // Turns the table on, and returns the CPU seconds until it has all rows. The broker must have no other table.
