@@ -10,6 +10,9 @@ internal static class Orders
 {
     public const int Count = 200_000;
 
+    private static readonly JsonSerializerOptions Json =
+        new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+
     public static string[] Lines { get; } = Generate();
 
     public static IEnumerable<string> Keyed => Lines.Select(static order => $"{order[7..19]}\t{order}");
@@ -72,7 +75,6 @@ internal static class Orders
         var valueSchema = SchemaOf(change);
         string Wrap(string schema, string payload) =>
             withSchemas ? $"{{\"schema\":{schema},\"payload\":{payload}}}" : payload;
-        var options = new JsonSerializerOptions { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
         return [.. Enumerable.Range(0, count).Select(index =>
         {
             var id = random.Next(count);
@@ -80,7 +82,7 @@ internal static class Orders
             change["before"] = null!;
             change["after"] = Row(id, Lines[index]);
             change["ts_ns"] = 1_700_000_000_000_000_000 + index;
-            return (Wrap(keySchema, $"{{\"id\":{id}}}"), Wrap(valueSchema, JsonSerializer.Serialize(change, options)));
+            return (Wrap(keySchema, $"{{\"id\":{id}}}"), Wrap(valueSchema, JsonSerializer.Serialize(change, Json)));
         })];
     }
 
