@@ -23,6 +23,8 @@ type Group = {
     Generation: int
     /// The members by id.
     Members: Map<string, GroupMember>
+    /// The tally of `Members`, which `GroupMembers` changes together with them.
+    Tally: MemberTally
     /// Members that have left while their ids were still new, or that a reset has removed. A classic member must not
     /// join with such an id again, and others not at once.
     Departed: string[]

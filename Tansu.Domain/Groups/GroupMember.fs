@@ -67,43 +67,12 @@ module GroupMember =
     [<Literal>]
     let SharedMetadataBytes = 1024
 
-    /// Compares the ends first, since subscriptions begin with the same topics and differ in the owned partitions.
-    let private isSameMetadata (left: byte[]) (right: byte[]) =
-        let isSameFrom (start: int) =
-            ReadOnlySpan(left).Slice(start).SequenceEqual(ReadOnlySpan(right).Slice start)
-
-        left.Length = right.Length && isSameFrom (left.Length - 64) && isSameFrom 0
-
-    /// Replaces large metadata by the equal array that one of these members has at the same place of its protocols.
-    let internal sharingMetadata (members: Map<string, GroupMember>) (groupMember: GroupMember) =
-        let share place (protocol: GroupProtocol) =
-            if protocol.Metadata.Length < SharedMetadataBytes then
-                protocol
-            else
-                members.Values
-                |> Seq.choose (fun other -> Array.tryItem place other.Protocols)
-                |> Seq.tryFind (fun known -> isSameMetadata known.Metadata protocol.Metadata)
-                |> Option.fold (fun _ known -> { protocol with Metadata = known.Metadata }) protocol
-
-        withProtocols (Array.mapi share groupMember.Protocols) groupMember
+    /// Whether members share a protocol's metadata if it is equal.
+    let internal isShared (protocol: GroupProtocol) =
+        protocol.Metadata.Length >= SharedMetadataBytes
 
     /// Whether the member has joined with JoinGroup.
     let isClassic (groupMember: GroupMember) = groupMember.Protocols.Length > 0
-
-    /// Finds the member with an instance id.
-    let withInstance (instanceId: string) (members: Map<string, GroupMember>) =
-        members.Values |> Seq.tryFind (fun one -> one.InstanceId = instanceId)
-
-    /// The refusal for a client that is not this member; none if it is.
-    let problem (memberId: string) (instanceId: string | null) (members: Map<string, GroupMember>) =
-        match instanceId with
-        | null when members.ContainsKey memberId -> ValueNone
-        | null -> ValueSome UnknownMemberId
-        | instanceId ->
-            match withInstance instanceId members with
-            | None -> ValueSome UnknownMemberId
-            | Some holder when holder.MemberId <> memberId -> ValueSome FencedInstanceId
-            | Some _ -> ValueNone
 
     /// Drops members from a map by member id.
     let without (memberIds: string[]) (members: Map<string, 'Value>) =

@@ -43,15 +43,14 @@ module GroupOffsets =
                     ValueNone)
 
         let accepted =
-            Array.zip offsets refusals
-            |> Array.choose (fun (offset, refusal) -> if refusal.IsNone then Some offset else None)
+            if refusals |> Array.forall _.IsNone then
+                offsets
+            else
+                Array.zip offsets refusals
+                |> Array.choose (fun (offset, refusal) -> if refusal.IsNone then Some offset else None)
 
-        if accepted.Length = 0 then
-            GroupChange.refused (OffsetsJudged refusals)
-        else
-            GroupChange.unchanged group
-            |> GroupChange.add (eventOf accepted)
-            |> GroupChange.decided (OffsetsJudged refusals)
+        GroupChange.unchanged group
+        |> GroupChange.decidedWith (accepted.Length > 0) (eventOf accepted) (OffsetsJudged refusals)
 
     let private judge (context: GroupContext) (commit: GroupCommit) (group: Group) =
         let committed accepted =

@@ -20,7 +20,7 @@ module GroupRules =
                 match leaving.InstanceId with
                 | null -> Ok leaving.MemberId
                 | instanceId when leaving.MemberId = "" ->
-                    match GroupMember.withInstance instanceId group.Members with
+                    match GroupMembers.withInstance instanceId group with
                     | Some holder -> Ok holder.MemberId
                     | None -> Error UnknownMemberId
                 | _ -> Ok leaving.MemberId
@@ -33,7 +33,7 @@ module GroupRules =
                 // An operator may remove any member of a consumer group.
                 let problem =
                     if group.Kind.IsConsumers then
-                        GroupMember.problem memberId instanceId group.Members
+                        GroupMembers.problem memberId instanceId group
                     else
                         ClassicState.problem memberId instanceId group
 

@@ -14,21 +14,20 @@ let private ofOffsets (offsets: Offsets) = Seq.sumBy ofOffset offsets.Values
 let private ofTransaction (transaction: GroupTransaction) =
     HeapBytes.MapEntry + 96L + ofOffsets transaction.Offsets
 
-let private isShared (protocol: GroupProtocol) =
-    protocol.Metadata.Length >= GroupMember.SharedMetadataBytes
+/// The tally of the members, with the metadata that they share. Its instance ids count with their members.
+let private ofTally (group: Group) =
+    let tally = group.Tally
 
-let private ofSharedMetadata (group: Group) =
-    group.Members.Values
-    |> Seq.collect _.Protocols
-    |> Seq.filter isShared
-    |> Seq.map _.Metadata
-    |> HeapBytes.ofShared HeapBytes.ofBytes (fun metadata -> HeapBytes.ofRepeated metadata.Length)
+    if tally.Count = 0 then
+        0L
+    else
+        120L + 40L * int64 (tally.Offers.Count + tally.RebalanceTimeouts.Count) + tally.MetadataBytes
 
 /// A member without the metadata that it may share. The fixed part includes the coordinator's clock for the member.
 let private ofMember (groupMember: GroupMember) =
     let ofProtocol (protocol: GroupProtocol) =
         let metadata =
-            if isShared protocol then
+            if GroupMember.isShared protocol then
                 0L
             else
                 HeapBytes.ofBytes protocol.Metadata
@@ -38,13 +37,14 @@ let private ofMember (groupMember: GroupMember) =
     320L
     + HeapBytes.ofText groupMember.MemberId
     + HeapBytes.ofText groupMember.InstanceId
+    + (if isNull groupMember.InstanceId then 0L else HeapBytes.MapEntry)
     + HeapBytes.ofText groupMember.ClientId
     + HeapBytes.ofText groupMember.ClientHost
     + HeapBytes.ofBytes groupMember.Assignment
     + Array.sumBy ofProtocol groupMember.Protocols
 
 let private ofMembers (group: Group) =
-    Seq.sumBy ofMember group.Members.Values + ofSharedMetadata group
+    Seq.sumBy ofMember group.Members.Values + ofTally group
 
 let private ofNames (group: Group) =
     HeapBytes.ofText group.ProtocolType
@@ -85,13 +85,7 @@ let growth (event: GroupEvent) (before: Group) (after: Group) =
         let named (group: Group) =
             HashSet memberIds |> Seq.choose group.Members.TryFind |> Seq.toArray
 
-        let had, has = named before, named after
-
-        let mayShare =
-            Array.append had has |> Array.exists (_.Protocols >> Array.exists isShared)
-
-        Array.sumBy ofMember has - Array.sumBy ofMember had
-        + (if mayShare then changeOf ofSharedMetadata else 0L)
+        changeOf (named >> Array.sumBy ofMember) + changeOf ofTally
 
     let transactionOf (producerId: int64) =
         changeOf (fun group -> HeapBytes.ofFound ofTransaction (group.Transactions.TryGetValue producerId))
@@ -121,7 +115,17 @@ let growth (event: GroupEvent) (before: Group) (after: Group) =
     | MembersRemoved memberIds -> membersAt memberIds + kindAt memberIds
     | GenerationStarted _
     | MembersAssigned _ -> changeOf ofNames + changeOf ofMembers + changeOf ofKind
-    | OffsetsCommitted(_, _, offsets) -> offsetsAt (offsets |> Array.map _.Partition)
+    | OffsetsCommitted(_, _, offsets) ->
+        // Most commits only replace numbers.
+        let isResized (offset: OffsetToCommit) =
+            match before.Offsets.TryGetValue offset.Partition with
+            | true, known -> known.Metadata.Length <> offset.Metadata.Length
+            | _ -> true
+
+        if Array.exists isResized offsets then
+            offsetsAt (offsets |> Array.map _.Partition)
+        else
+            0L
     | OffsetsDeleted partitions -> offsetsAt partitions
     | PendingOffsetsCommitted(producerId, _, _, _) -> transactionOf producerId
     | PendingOffsetsEnded(producerId, _, _, _) ->
@@ -160,7 +164,7 @@ let isRejoin (join: GroupJoin) (group: Group) =
     let known =
         match join.InstanceId with
         | null -> group.Members.TryFind join.MemberId
-        | instanceId -> GroupMember.withInstance instanceId group.Members
+        | instanceId -> GroupMembers.withInstance instanceId group
 
     known
     |> Option.exists (fun one -> lengthOf join.Protocols <= lengthOf one.Protocols)

@@ -16,6 +16,7 @@ module Group =
         ProtocolType = null
         Generation = 0
         Members = Map.empty
+        Tally = MemberTally.empty
         Departed = [||]
         Offsets = ImmutableDictionary<TopicPartition, CommittedOffset>.Empty
         EmptySinceMs = 0L
@@ -61,13 +62,13 @@ module Group =
         let before = defaultArg (group.Members.TryFind admitted.MemberId) admitted
 
         let after = {
-            GroupMember.sharingMetadata group.Members admitted with
+            admitted with
                 SeenAtEntry = context.EntryNumber
                 CommitEntry = before.CommitEntry
                 CommitBroker = before.CommitBroker
         }
 
-        { group with Members = group.Members.Add(admitted.MemberId, after) }
+        GroupMembers.add after group
 
     let private depart (context: EntryContext) (memberIds: string[]) (group: Group) : Group =
         let stillNew = group.Departed |> Array.filter (MemberIds.isHandedOut context.TimeMs)
@@ -75,14 +76,13 @@ module Group =
 
     /// A classic group becomes empty only with its next generation.
     let private remove (context: EntryContext) (memberIds: string[]) (group: Group) : Group =
-        let members = GroupMember.without memberIds group.Members
+        let rest = GroupMembers.remove memberIds group
 
         {
-            group with
+            rest with
                 Kind = GroupKinds.withoutMembers memberIds group
-                Members = members
                 EmptySinceMs =
-                    if members.IsEmpty && not (isClassic group) then
+                    if rest.Members.IsEmpty && not (isClassic group) then
                         context.TimeMs
                     else
                         group.EmptySinceMs
@@ -194,6 +194,16 @@ module Group =
             JoinFailed RebalanceInProgress
         else
             ClassicState.joinProgress memberId instanceId generation group
+
+    /// Whether an event can change the result of `joinProgress` or `syncProgress` for a request that waits.
+    let mayEndWaits (event: GroupEvent) =
+        match event with
+        | MemberJoined(replaces = replaces) -> not (isNull replaces)
+        | MembersSeen _
+        | OffsetsCommitted _
+        | PendingOffsetsCommitted _
+        | PendingOffsetsEnded _ -> false
+        | _ -> true
 
     /// The refusal of a Heartbeat; none if the member may go on.
     let heartbeat (memberId: string) (instanceId: string | null) (generation: int) (group: Group) : Refusal voption =

@@ -44,9 +44,11 @@ type internal WatchedTimeout = { Timeout: GroupTimeout; Since: TimeSpan; IsResta
 /// The times at which one broker learned of a group's timeouts and of its members' signs of life.
 [<NoComparison; NoEquality>]
 type GroupWatch = internal {
-    /// The members as they were last learned.
-    Learned: Map<string, GroupMember>
+    /// The parts of the group from which `Awaited` was made.
+    Learned: struct (GroupKind * MemberTally * int)
     Watched: Map<string, WatchedMember>
+    /// The size of `Watched`, which the map could only count.
+    WatchedCount: int
     Awaited: WatchedTimeout[]
     /// The number of each member's requests that wait at this broker.
     Holds: Map<string, int>
@@ -84,7 +86,13 @@ module GroupWatch =
         TimeSpan(int64 count * TimeSpan.TicksPerMillisecond)
 
     /// The watch over a group without members.
-    let empty = { Learned = Map.empty; Watched = Map.empty; Awaited = [||]; Holds = Map.empty }
+    let empty = {
+        Learned = struct (Group.initial.Kind, Group.initial.Tally, Group.initial.Generation)
+        Watched = Map.empty
+        WatchedCount = 0
+        Awaited = [||]
+        Holds = Map.empty
+    }
 
     /// Whether there is nothing to watch.
     let isIdle (watch: GroupWatch) =
@@ -102,37 +110,46 @@ module GroupWatch =
             | true, one -> { one with WatchedTimeout.Timeout = timeout }
             | _ -> { WatchedTimeout.Timeout = timeout; Since = now; IsRestarted = false })
 
-    /// The members that events have replaced or added. Most entries change few members of a large group, or none.
-    let private changedMembers (before: Map<string, GroupMember>) (after: Map<string, GroupMember>) =
-        let changed = ResizeArray<GroupMember>()
+    /// Takes in a group's timeouts, which commits and signs of life do not change. Also returns whether they differ.
+    let private learnAwaited (settings: WatchSettings) (now: TimeSpan) (group: Group) (watch: GroupWatch) =
+        let struct (kind, tally, generation) = watch.Learned
 
-        if not (obj.ReferenceEquals(before, after)) then
-            let known = HashSet<GroupMember>(before.Count, HashIdentity.Reference)
-            before |> Map.iter (fun _ one -> known.Add one |> ignore)
+        if
+            obj.ReferenceEquals(kind, group.Kind)
+            && obj.ReferenceEquals(tally, group.Tally)
+            && generation = group.Generation
+        then
+            struct (watch, false)
+        else
+            let timeouts = GroupKinds.timeouts settings.InitialDelayMs group
+            let learned = { watch with Learned = struct (group.Kind, group.Tally, group.Generation) }
 
-            after
-            |> Map.iter (fun _ one ->
-                if not (known.Contains one) then
-                    changed.Add one)
+            if Unchecked.equals timeouts (Array.map (fun (one: WatchedTimeout) -> one.Timeout) watch.Awaited) then
+                struct (learned, false)
+            else
+                struct ({ learned with Awaited = learnTimeouts now timeouts watch.Awaited }, true)
 
-        changed
-
-    /// Takes in a group's newest state. Also returns whether an action may be due sooner than the last plan said; signs
-    /// of life only postpone actions. `isOld` says of a member that its sign of life only repeats what this broker
-    /// heard earlier. The member may have fallen silent since, so its session is not renewed.
-    let learn (settings: WatchSettings) (now: TimeSpan) (isOld: Func<string, bool>) (group: Group) (watch: GroupWatch) =
-        let timeouts = GroupKinds.timeouts settings.InitialDelayMs group
-
-        let isSame =
-            Unchecked.equals timeouts (Array.map (fun (one: WatchedTimeout) -> one.Timeout) watch.Awaited)
-
-        let mutable isNews = not isSame
+    /// Takes in these members, which may have joined, left or given a sign of life.
+    let private learnMembers
+        (settings: WatchSettings)
+        (now: TimeSpan)
+        (isOld: Func<string, bool>)
+        (memberIds: seq<string>)
+        (group: Group)
+        (watch: GroupWatch)
+        =
+        let mutable isNews = false
         let mutable watched = watch.Watched
+        let mutable count = watch.WatchedCount
 
-        for one in changedMembers watch.Learned group.Members do
-            match watched.TryGetValue one.MemberId with
-            | true, known when known.SeenAtEntry = one.SeenAtEntry -> ()
-            | true, known ->
+        for memberId in memberIds do
+            match group.Members.TryFind memberId, watched.TryFind memberId with
+            | None, None -> ()
+            | None, Some _ ->
+                watched <- watched.Remove memberId
+                count <- count - 1
+            | Some one, Some known when known.SeenAtEntry = one.SeenAtEntry -> ()
+            | Some one, Some known ->
                 let session = milliseconds one.SessionTimeoutMs
                 let isOwnMark = isOld.Invoke one.MemberId
 
@@ -152,7 +169,7 @@ module GroupWatch =
                 }
 
                 watched <- watched.Add(one.MemberId, seen)
-            | _ ->
+            | Some one, None ->
                 let first: WatchedMember = {
                     SeenAtEntry = one.SeenAtEntry
                     Session = milliseconds one.SessionTimeoutMs
@@ -167,17 +184,49 @@ module GroupWatch =
 
                 isNews <- true
                 watched <- watched.Add(one.MemberId, first)
+                count <- count + 1
 
-        if watched.Count > group.Members.Count then
-            watched <- watched |> Map.filter (fun id _ -> group.Members.ContainsKey id)
+        struct ({ watch with Watched = watched; WatchedCount = count }, isNews)
 
-        let awaited =
-            if isSame then
-                watch.Awaited
-            else
-                learnTimeouts now timeouts watch.Awaited
+    /// The members that an event may add, remove or show alive. `group` is the state after the event's entry.
+    let membersOf (event: GroupEvent) (group: Group) : string[] =
+        match event with
+        | MemberJoined(_, null, one)
+        | MemberAdmitted one -> [| one.MemberId |]
+        | MemberJoined(_, replaced, one) -> [| one.MemberId; nonNull replaced |]
+        | GenerationStarted(removed = removed) -> Array.append removed (Seq.toArray group.Members.Keys)
+        | MembersRemoved memberIds
+        | MembersSeen memberIds -> memberIds
+        | OffsetsCommitted(memberId = memberId) when memberId.Length > 0 -> [| memberId |]
+        | _ -> [||]
 
-        struct ({ watch with Learned = group.Members; Watched = watched; Awaited = awaited }, isNews)
+    /// Takes in a group's newest state, in which only the members in `changed` may differ from the last one; null for
+    /// any. Also returns whether an action may be due sooner than the last plan said; signs of life only postpone
+    /// actions. `isOld` says of a member that its sign of life only repeats what this broker heard earlier. The member
+    /// may have fallen silent since, so its session is not renewed.
+    let learn
+        (settings: WatchSettings)
+        (now: TimeSpan)
+        (isOld: Func<string, bool>)
+        (changed: seq<string> | null)
+        (group: Group)
+        (watch: GroupWatch)
+        =
+        let struct (timed, hasNewTimeouts) = learnAwaited settings now group watch
+
+        let learnAll () =
+            learnMembers settings now isOld (Seq.append timed.Watched.Keys group.Members.Keys) group timed
+
+        let struct (learned, isNews) =
+            match changed with
+            | null -> learnAll ()
+            | memberIds ->
+                match learnMembers settings now isOld memberIds group timed with
+                // The watch has not known the last state, as after a start.
+                | struct (partial, _) when partial.WatchedCount <> group.Tally.Count -> learnAll ()
+                | found -> found
+
+        struct (learned, isNews || hasNewTimeouts)
 
     /// Notes a request of a member, and returns whether a new plan is needed. A member that this broker has not heard
     /// for a third of its session may have come from another broker. When that one last committed a sign of life is
@@ -201,6 +250,7 @@ module GroupWatch =
     /// Adds to the number of a member's requests that wait at this broker. While one waits, the member is alive.
     let hold (change: int) (memberId: string) (watch: GroupWatch) =
         match defaultArg (watch.Holds.TryFind memberId) 0 + change with
+        | _ when change = 0 -> watch
         | 0 -> { watch with Holds = watch.Holds.Remove memberId }
         | count -> { watch with Holds = watch.Holds.Add(memberId, count) }
 

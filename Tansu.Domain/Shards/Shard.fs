@@ -59,6 +59,9 @@ module Shard =
                     | _ -> state.Transactions.SetItem(transactionalId, Transaction.evolve transaction event context)
         }
 
+    /// Keeps `SetItem` from comparing two groups, with all members and their partitions.
+    let private byReference = HashIdentity.Reference<Group>
+
     let private updateGroup groupId event context (state: ShardState) =
         let before = group groupId state |> ValueOption.defaultValue Group.initial
         let after = Group.evolve before event context
@@ -69,8 +72,7 @@ module Shard =
                     match event with
                     | GroupDeleted when after.Transactions.IsEmpty && not (ArchiveRules.isTombstone after state) ->
                         state.Groups.Remove groupId
-                    // SetItem would compare the two groups, with all members and their partitions.
-                    | _ -> state.Groups.Remove(groupId).Add(groupId, after)
+                    | _ -> state.Groups.WithComparers(state.Groups.KeyComparer, byReference).SetItem(groupId, after)
         }
 
     /// Removes deleted topics from groups or transactions. `forget` must return the same object if there is nothing to

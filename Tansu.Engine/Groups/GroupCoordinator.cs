@@ -269,22 +269,22 @@ public sealed class GroupCoordinator
     /// <param name="isOwn">Whether the entry has only commands of this broker.</param>
     internal void OnPublished(IReadOnlyList<ShardEvent> events, bool isOwn)
     {
-        // For each changed group, its members with signs of life, and whether this broker had heard all those earlier.
-        Dictionary<string, Dictionary<string, bool>>? changed = null;
+        Dictionary<string, GroupNews>? changed = null;
         for (var index = 0; index < events.Count; index++)
         {
-            if (events[index] is ShardEvent.GroupChanged happened)
+            if (events[index] is ShardEvent.GroupChanged happened && ConcernsMembers(happened.@event))
             {
                 _largeGroups.Notice(happened, _replica.Current);
                 changed ??= [];
-                if (!changed.TryGetValue(happened.groupId, out var members))
+                if (!changed.TryGetValue(happened.groupId, out var news))
                 {
-                    changed[happened.groupId] = members = [];
+                    changed[happened.groupId] = news = new GroupNews(Known(happened.groupId));
                 }
 
-                foreach (var (memberId, isOld) in SignsOfLife(happened, isOwn))
+                news.MayEndWaits |= GroupModule.mayEndWaits(happened.@event);
+                foreach (var memberId in GroupWatchModule.membersOf(happened.@event, news.Group))
                 {
-                    members[memberId] = isOld && members.GetValueOrDefault(memberId, true);
+                    news.Note(memberId, IsOldSignOfLife(happened, memberId, isOwn));
                 }
             }
         }
@@ -295,10 +295,13 @@ public sealed class GroupCoordinator
         }
 
         var isNews = false;
-        foreach (var (groupId, members) in changed)
+        foreach (var (groupId, news) in changed)
         {
-            isNews |= _timer.Learn(groupId, Find(groupId), members.GetValueOrDefault);
-            _waiters.Wake(groupId);
+            isNews |= _timer.Learn(groupId, news.Group, news.IsOld, news.MemberIds);
+            if (news.MayEndWaits)
+            {
+                _waiters.Wake(groupId);
+            }
         }
 
         if (isNews)
@@ -384,18 +387,19 @@ public sealed class GroupCoordinator
         }, cancellationToken);
     }
 
-    /// <summary>The members that an event shows alive, and whether this broker has heard that earlier.</summary>
-    private (string MemberId, bool IsOld)[] SignsOfLife(ShardEvent.GroupChanged happened, bool isOwnEntry) =>
+    private static bool ConcernsMembers(GroupEvent happened) =>
+        happened is not GroupEvent.OffsetsCommitted { memberId: "" };
+
+    /// <summary>Whether this broker has heard an event's sign of life earlier; null if the event is none.</summary>
+    private bool? IsOldSignOfLife(ShardEvent.GroupChanged happened, string memberId, bool isOwnEntry) =>
         happened.@event switch
         {
-            GroupEvent.MembersSeen seen =>
-                Array.ConvertAll(seen.memberIds, id => (id, _marks.Claim(happened.groupId, id, isOwnEntry))),
+            GroupEvent.MembersSeen => _marks.Claim(happened.groupId, memberId, isOwnEntry),
 
             // An offset commit that was stuck in an outage says nothing about the member's present state.
-            GroupEvent.OffsetsCommitted commit => [(commit.memberId, commit.broker == _nonce && IsEntryLate)],
-            GroupEvent.MemberJoined joined => [(joined.joined.MemberId, false)],
-            GroupEvent.MemberAdmitted joined => [(joined.admitted.MemberId, false)],
-            _ => [],
+            GroupEvent.OffsetsCommitted commit => commit.broker == _nonce && IsEntryLate,
+            GroupEvent.MemberJoined or GroupEvent.MemberAdmitted => false,
+            _ => null,
         };
 
     private void Hear(string groupId, string memberId, bool isInLog = false, int holds = 0)
@@ -410,6 +414,11 @@ public sealed class GroupCoordinator
     private async Task HearAsync(string groupId, string memberId, TimeSpan timeout)
     {
         Hear(groupId, memberId);
+        if (!_options.IsShared)
+        {
+            return;
+        }
+
         try
         {
             await _replica.CatchUpAsync(_options.HeartbeatMaxAge, timeout);

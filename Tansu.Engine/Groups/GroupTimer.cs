@@ -19,8 +19,11 @@ internal sealed class GroupTimer(GroupCoordinatorOptions options)
     private TimeSpan Now => options.TimeProvider.GetElapsedTime(_origin) + _skipped;
 
     /// <summary>Takes in a group's newest state, or null if it is gone. Returns whether a new plan is needed.</summary>
-    public bool Learn(string groupId, Group? group, Func<string, bool> isOld) =>
-        Change(groupId, watch => GroupWatchModule.learn(_settings, Now, isOld, group ?? GroupModule.initial, watch));
+    /// <remarks>Members outside of <paramref name="changed"/>, if it is given, cost no time.</remarks>
+    public bool Learn(string groupId, Group? group, Func<string, bool> isOld, IEnumerable<string>? changed = null) =>
+        Change(
+            groupId,
+            watch => GroupWatchModule.learn(_settings, Now, isOld, changed, group ?? GroupModule.initial, watch));
 
     /// <summary>Takes in all groups.</summary>
     /// <param name="newest">Returns the newest state. Called under the lock, so that no newer state is undone.</param>

@@ -30,7 +30,31 @@ let private evolveBy (decider: IDecider<'State, _, 'Event, _>) (state: 'State) (
     Expect.equal growth (decider.SizeOf after - decider.SizeOf state) "the growth of the state"
     after
 
-let evolveShard state events context =
+/// Checks the shortcuts by which a coordinator avoids a walk over all members after an event.
+let private expectShortcutsHold (before: Group) (event: GroupEvent) context =
+    let after = Group.evolve before event context
+    Expect.equal after.Tally (MemberTally.ofMembers after.Members) "the tally of the members"
+    let named = GroupWatch.membersOf event after
+
+    for memberId in Seq.append before.Members.Keys after.Members.Keys do
+        let seenIn (group: Group) =
+            group.Members.TryFind memberId |> Option.map _.SeenAtEntry
+
+        if seenIn before <> seenIn after && not event.IsGroupDeleted then
+            Expect.contains named memberId "the watch learns of the member"
+
+let evolveShard (state: ShardState) (events: ShardEvent[]) context =
+    let step (state: ShardState) event =
+        match event with
+        | GroupChanged(id, event) ->
+            expectShortcutsHold (Shard.group id state |> ValueOption.defaultValue Group.initial) event context
+        | _ -> ()
+
+        Shard.evolve state event context
+
+    if events |> Array.exists _.IsGroupChanged then
+        Array.fold step state events |> ignore
+
     evolveBy (ShardDecider shardSettings) state events context
 
 let evolveCatalog state events =

@@ -78,6 +78,7 @@ let tests =
         OffsetRaces.tests
         ResetLimits.tests
         GroupInputs.tests
+        GroupGrowth.tests
         TransactionEpochs.tests
         Producers.Responses.tests
         Standby.Pairs.tests

@@ -1,39 +1,23 @@
 namespace Tansu.Domain
 
 open System
-open System.Collections.Generic
 
 /// Decides the commands of a classic group by Kafka's rules.
 [<RequireQualifiedAccess>]
 module internal ClassicRules =
-    /// Finds the names among these protocols that all members offer. A client may name thousands, so each name is
-    /// looked up and not searched for.
-    let private offeredByAll (group: Group) (protocols: GroupProtocol[]) =
-        let names = HashSet(protocols |> Seq.map _.Name)
-
-        for groupMember in group.Members.Values do
-            names.IntersectWith(groupMember.Protocols |> Seq.map _.Name)
-
-        names
-
-    /// Whether a member with these protocols has one in common with all members.
+    /// Whether a member with these protocols has one in common with all members of the classic protocol.
     let supports (protocolType: string) (protocols: GroupProtocol[]) (group: Group) =
-        if group.Members.IsEmpty then
+        if group.Tally.Classics = 0 then
             protocolType <> "" && protocols.Length > 0
         else
-            group.ProtocolType = protocolType && (offeredByAll group protocols).Count > 0
+            group.ProtocolType = protocolType
+            && Array.exists (MemberTally.isOfferedByAll group.Tally) protocols
 
     /// Finds the protocol that most members prefer among those that all support. If several have equal votes, the first
     /// by name wins.
     let private selectProtocol (group: Group) : string =
-        let common =
-            group.Members.Values
-            |> Seq.tryHead
-            |> Option.map (fun first -> offeredByAll group first.Protocols)
-
         let vote (groupMember: GroupMember) =
-            groupMember.Protocols
-            |> Array.tryFind (fun protocol -> common |> Option.exists _.Contains(protocol.Name))
+            Array.tryFind (MemberTally.isOfferedByAll group.Tally) groupMember.Protocols
 
         let votes =
             group.Members.Values
@@ -59,13 +43,11 @@ module internal ClassicRules =
                     groupMember.MemberId
         |]
 
-        let rest = GroupMember.without removed group.Members
+        let rest = GroupMembers.remove removed group
 
-        let candidates = rest |> Map.filter (fun _ groupMember -> groupMember.HasJoined)
-
-        if rest.IsEmpty then
+        if rest.Members.IsEmpty then
             GroupChange.add (GenerationStarted(group.Generation + 1, null, null, removed)) change
-        elif candidates.IsEmpty then
+        elif rest.Tally.Joined = 0 then
             if removed.Length = 0 then
                 change
             else
@@ -73,18 +55,16 @@ module internal ClassicRules =
         else
             let leader =
                 match group.Classic.Leader with
-                | null -> candidates.Values |> Seq.head |> _.MemberId
-                | leader when candidates.ContainsKey leader -> leader
-                | _ -> candidates.Values |> Seq.head |> _.MemberId
+                | NonNull leader when rest.Members.TryFind leader |> Option.exists _.HasJoined -> leader
+                | _ -> rest.Members |> Map.findKey (fun _ groupMember -> groupMember.HasJoined)
 
-            let protocolName = selectProtocol { group with Members = rest }
+            let protocolName = selectProtocol rest
             GroupChange.add (GenerationStarted(group.Generation + 1, leader, protocolName, removed)) change
 
     /// Ends the time to join early if all members have joined.
     let private endJoinIfComplete (change: GroupChange) =
         match change.Group.Classic.Phase with
-        | PreparingRebalance false when change.Group.Members |> Map.forall (fun _ groupMember -> groupMember.HasJoined) ->
-            endJoin change
+        | PreparingRebalance false when change.Group.Tally.Joined = change.Group.Tally.Count -> endJoin change
         // The last member left during the initial delay.
         | PreparingRebalance true when change.Group.Members.IsEmpty -> endJoin change
         | PreparingRebalance _
@@ -187,20 +167,9 @@ module internal ClassicRules =
     let private hasRoom (settings: GroupSettings) (joining: GroupMember option) (group: Group) =
         match group.Classic.Phase with
         | Empty -> true
-        | PreparingRebalance _ ->
-            let hasJoined =
-                match joining with
-                | Some groupMember -> groupMember.HasJoined
-                | None -> false
-
-            let joined =
-                group.Members.Values
-                |> Seq.filter (fun groupMember -> groupMember.HasJoined)
-                |> Seq.length
-
-            hasJoined || joined < settings.MaxSize
+        | PreparingRebalance _ -> joining |> Option.exists _.HasJoined || group.Tally.Joined < settings.MaxSize
         | CompletingRebalance
-        | Stable -> joining.IsSome || group.Members.Count < settings.MaxSize
+        | Stable -> joining.IsSome || group.Tally.Count < settings.MaxSize
 
     /// Whether a JoinGroup is from a new member: one without an id, or with an id that was just handed out.
     let isNewcomer (nowMs: int64) (join: GroupJoin) (group: Group) =
@@ -223,7 +192,7 @@ module internal ClassicRules =
         let holder =
             match join.InstanceId with
             | null -> None
-            | instanceId -> GroupMember.withInstance instanceId group.Members
+            | instanceId -> GroupMembers.withInstance instanceId group
 
         let isMember = group.Members.ContainsKey join.MemberId
 

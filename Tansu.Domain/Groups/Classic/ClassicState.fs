@@ -26,7 +26,7 @@ module internal ClassicState =
     /// A phase lasts at most for the longest rebalance timeout of all members.
     let timeouts (initialDelayMs: int) (classic: ClassicGroup) (group: Group) =
         let longestMs () =
-            Map.fold (fun longest _ (one: GroupMember) -> max longest one.RebalanceTimeoutMs) 0 group.Members
+            MemberTally.longestRebalanceMs group.Tally
 
         match classic.Phase with
         | PreparingRebalance _ when group.Members.IsEmpty -> [|
@@ -59,13 +59,33 @@ module internal ClassicState =
 
         let same = Map.tryFind newcomer.MemberId group.Members
 
-        let others =
+        let added =
+            group
+            |> GroupMembers.add {
+                newcomer with
+                    Assignment =
+                        match replaced with
+                        | Some old -> old.Assignment
+                        | None -> [||]
+                    HasJoined = isPreparing group
+                    SeenAtEntry = context.EntryNumber
+                    CommitEntry =
+                        match same with
+                        | Some before -> before.CommitEntry
+                        | None -> 0L
+                    CommitBroker =
+                        match same with
+                        | Some before -> before.CommitBroker
+                        | None -> 0L
+            }
+
+        let rest =
             match replaces with
-            | null -> group.Members
-            | old -> Map.remove old group.Members
+            | NonNull old when old <> newcomer.MemberId -> GroupMembers.remove [| old |] added
+            | _ -> added
 
         {
-            group with
+            rest with
                 ProtocolType = protocolType
                 Kind =
                     Classic {
@@ -77,25 +97,6 @@ module internal ClassicState =
                                 else
                                     group.Classic.Leader
                     }
-                Members =
-                    others
-                    |> Map.add newcomer.MemberId {
-                        GroupMember.sharingMetadata group.Members newcomer with
-                            Assignment =
-                                match replaced with
-                                | Some old -> old.Assignment
-                                | None -> [||]
-                            HasJoined = isPreparing group
-                            SeenAtEntry = context.EntryNumber
-                            CommitEntry =
-                                match same with
-                                | Some before -> before.CommitEntry
-                                | None -> 0L
-                            CommitBroker =
-                                match same with
-                                | Some before -> before.CommitBroker
-                                | None -> 0L
-                    }
         }
 
     let private inPhase (context: EntryContext) phase (group: Group) = {
@@ -106,9 +107,8 @@ module internal ClassicState =
 
     /// Applies `RebalanceStarted`.
     let startRebalance (context: EntryContext) isInitial (group: Group) : Group = {
-        group with
+        GroupMembers.resetJoins id group with
             Kind = Classic(inPhase context (PreparingRebalance isInitial) group)
-            Members = group.Members |> Map.map (fun _ one -> { one with HasJoined = false })
     }
 
     /// Applies `GenerationStarted`.
@@ -120,27 +120,20 @@ module internal ClassicState =
         (removed: string[])
         (group: Group)
         : Group =
-        let members = GroupMember.without removed group.Members
         let phase = if isNull leader then Empty else CompletingRebalance
 
+        // Members that waited for the generation are alive: they are answered now.
+        let answer (one: GroupMember) = {
+            one with
+                Assignment = [||]
+                SeenAtEntry = if one.HasJoined then context.EntryNumber else one.SeenAtEntry
+        }
+
         {
-            group with
+            GroupMembers.resetJoins answer (GroupMembers.remove removed group) with
                 Generation = generation
                 Kind = Classic { inPhase context phase group with Leader = leader; ProtocolName = protocolName }
                 EmptySinceMs = if isNull leader then context.TimeMs else group.EmptySinceMs
-                // Members that waited for the generation are alive: they are answered now.
-                Members =
-                    members
-                    |> Map.map (fun _ groupMember -> {
-                        groupMember with
-                            Assignment = [||]
-                            HasJoined = false
-                            SeenAtEntry =
-                                if groupMember.HasJoined then
-                                    context.EntryNumber
-                                else
-                                    groupMember.SeenAtEntry
-                    })
         }
 
     /// Applies `MembersAssigned`.
@@ -160,7 +153,7 @@ module internal ClassicState =
 
     /// The refusal for a client that is not this member of a classic group; none if it is.
     let problem (memberId: string) (instanceId: string | null) (group: Group) =
-        match GroupMember.problem memberId instanceId group.Members with
+        match GroupMembers.problem memberId instanceId group with
         | ValueNone when not (GroupMember.isClassic group.Members[memberId]) -> ValueSome UnknownMemberId
         | other -> other
 
@@ -237,7 +230,7 @@ module internal ClassicState =
             else
                 ValueSome UnknownMemberId
         else
-            match GroupMember.problem committer.MemberId committer.InstanceId group.Members with
+            match GroupMembers.problem committer.MemberId committer.InstanceId group with
             | ValueSome refusal -> ValueSome refusal
             | ValueNone when committer.Epoch <> group.Generation -> ValueSome IllegalGeneration
             | ValueNone when classic.Phase.IsCompletingRebalance && not committer.IsTransactional ->

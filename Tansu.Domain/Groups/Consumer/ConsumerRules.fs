@@ -70,7 +70,7 @@ module ConsumerRules =
 
     let internal holderOf (beat: ConsumerHeartbeat) (group: Group) =
         Option.ofObj beat.InstanceId
-        |> Option.bind (fun id -> GroupMember.withInstance id group.Members)
+        |> Option.bind (fun id -> GroupMembers.withInstance id group)
 
     let internal memberProblem (settings: GroupSettings) (beat: ConsumerHeartbeat) (group: Group) =
         if beat.Epoch = 0 then
@@ -85,12 +85,12 @@ module ConsumerRules =
             | Some _ -> ValueSome UnreleasedInstanceId
             | None when
                 group.Members.ContainsKey beat.MemberId
-                || group.Members.Count < settings.MaxSize
+                || group.Tally.Count < settings.MaxSize
                 ->
                 ValueNone
             | None -> ValueSome GroupMaxSizeReached
         else
-            match GroupMember.problem beat.MemberId beat.InstanceId group.Members with
+            match GroupMembers.problem beat.MemberId beat.InstanceId group with
             | ValueNone when beat.Epoch > 0 -> epochProblem beat (ConsumerState.memberOf beat.MemberId group).Progress
             | other -> other
 

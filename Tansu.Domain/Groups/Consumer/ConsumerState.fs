@@ -121,23 +121,25 @@ module ConsumerState =
             && not (Array.forall (ofGroup group).Owners.ContainsKey one.Target))
 
     /// A member has its rebalance timeout to give up partitions, and a classic one to join again.
-    /// Runs for every entry with an event of the group, so it looks no member up that has no timeout.
+    /// Runs for every entry that changes the group, so it looks no member up that can have no timeout.
     let internal timeouts (consumers: ConsumerGroup) (group: Group) : GroupTimeout[] =
-        let classic =
-            group.Members |> Map.filter (fun _ session -> GroupMember.isClassic session)
+        let found = ResizeArray<GroupTimeout>()
 
-        let isAwaited (memberId: string) (one: ConsumerMember) =
-            one.Progress.Revoking.Length > 0
-            || (classic.ContainsKey memberId && mustRejoin group one)
+        let isClassic (memberId: string) =
+            group.Members.TryFind memberId |> Option.exists GroupMember.isClassic
 
-        [|
-            for memberId, one in Map.toList consumers.Members do
-                if isAwaited memberId one then
-                    {
-                        AfterMs = group.Members[memberId].RebalanceTimeoutMs
-                        Command = AskConsumers(ConsumerCommand.Fence(memberId, one.ProgressEntry))
-                    }
-        |]
+        consumers.Members
+        |> Map.iter (fun memberId one ->
+            if
+                one.Progress.Revoking.Length > 0
+                || (group.Tally.Classics > 0 && isClassic memberId && mustRejoin group one)
+            then
+                found.Add {
+                    AfterMs = group.Members[memberId].RebalanceTimeoutMs
+                    Command = AskConsumers(ConsumerCommand.Fence(memberId, one.ProgressEntry))
+                })
+
+        found.ToArray()
 
     /// The topics that members subscribe to.
     let internal subscribedTopics (consumers: ConsumerGroup) =

@@ -32,7 +32,7 @@ module internal Migration =
         |]
 
         if
-            members.Length = group.Members.Count
+            members.Length = group.Tally.Count
             && (members.Length = 0 || group.ProtocolType = ConsumerProtocol.Type)
         then
             Some members
@@ -116,7 +116,7 @@ module internal Migration =
         let group = change.Group
         let consumers = ConsumerState.ofGroup group
 
-        if group.Members |> Map.forall (fun _ one -> GroupMember.isClassic one) then
+        if group.Tally.Classics = group.Tally.Count then
             match
                 consumers.Members.Values
                 |> Seq.map _.Progress.Epoch
@@ -192,7 +192,7 @@ module internal Migration =
 
         let holder =
             Option.ofObj join.InstanceId
-            |> Option.bind (fun id -> GroupMember.withInstance id group.Members)
+            |> Option.bind (fun id -> GroupMembers.withInstance id group)
 
         let problem =
             if isNew then
@@ -200,18 +200,16 @@ module internal Migration =
             else
                 ClassicState.problem join.MemberId join.InstanceId group
 
-        let classics = { group with Members = group.Members |> Map.filter (fun _ one -> GroupMember.isClassic one) }
-
         match ClassicConsumers.subscriptionOf join.Protocols with
         | _ when not (ClassicRules.allowsSession context.Settings join) -> refuse InvalidSessionTimeout
         | _ when problem.IsSome -> refuse problem.Value
         | Some classic when
             join.ProtocolType = ConsumerProtocol.Type
-            && ClassicRules.supports join.ProtocolType join.Protocols classics
+            && ClassicRules.supports join.ProtocolType join.Protocols group
             ->
             if not isNew then
                 accept context { join with InstanceId = group.Members[memberId].InstanceId } memberId None classic group
-            elif holder.IsNone && group.Members.Count >= context.Settings.MaxSize then
+            elif holder.IsNone && group.Tally.Count >= context.Settings.MaxSize then
                 GroupChange.refused (JoinRefused(GroupMaxSizeReached, ""))
             elif join.MemberId = "" && isNull join.InstanceId && join.RequiresKnownMemberId then
                 GroupChange.refused (JoinRefused(MemberIdRequired, memberId))

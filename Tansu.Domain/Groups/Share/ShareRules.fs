@@ -203,7 +203,7 @@ module ShareRules =
                 FencedMemberEpoch
                     "The member epoch is greater than the group epoch. The member must rejoin with epoch 0."
             )
-        elif not isMember && group.Members.Count >= maxSize then
+        elif not isMember && group.Tally.Count >= maxSize then
             refuse GroupMaxSizeReached
         else
             stay isDeleted beat group
@@ -213,7 +213,7 @@ module ShareRules =
         let submitted = GroupHeartbeat.Submits(AskShare(ShareCommand.Heartbeat beat))
 
         if group.Kind.IsShare && beat.BeatEpoch > 0 then
-            match heartbeat group.Members.Count (fun _ -> false) beat group with
+            match heartbeat group.Tally.Count (fun _ -> false) beat group with
             | { Events = [||]; Reply = ShareAnswered _ as reply } -> GroupHeartbeat.Answered reply
             | _ -> submitted
         else

@@ -344,7 +344,7 @@ module StreamsRules =
 
         let problem =
             kindProblem false group
-            |> ValueOption.orElseWith (fun () -> GroupMember.problem memberId null group.Members)
+            |> ValueOption.orElseWith (fun () -> GroupMembers.problem memberId null group)
 
         match problem with
         | ValueSome refusal -> GroupChange.refused (GroupRefused refusal)

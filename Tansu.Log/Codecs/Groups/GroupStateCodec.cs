@@ -34,12 +34,14 @@ internal static class GroupStateCodec
     public static Group FromStored(ShardSnapshot.Group stored)
     {
         var metadata = new MetadataCopies();
+        var members = new FSharpMap<string, GroupMember>(
+            stored.Members.Select(member => Tuple.Create(member.MemberId, FromStored(member, metadata))));
         return new Group(
             KindOf(stored),
             stored.ProtocolType,
             stored.Generation,
-            new FSharpMap<string, GroupMember>(
-                stored.Members.Select(member => Tuple.Create(member.MemberId, FromStored(member, metadata)))),
+            members,
+            MemberTallyModule.ofMembers(members),
             stored.Departed,
             FromStored(stored.Offsets),
             stored.EmptySinceMs,

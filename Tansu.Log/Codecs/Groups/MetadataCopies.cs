@@ -4,7 +4,7 @@ namespace Tansu.Log;
 
 /// <summary>
 /// Copies the metadata of one group's members out of a snapshot. They then share the same arrays as after their joins
-/// (<c>GroupMember.sharingMetadata</c>).
+/// (<c>MemberTally.sharingMetadata</c>).
 /// </summary>
 internal sealed class MetadataCopies
 {

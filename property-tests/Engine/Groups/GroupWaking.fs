@@ -31,6 +31,7 @@ let private since (entry: int64) phase : Group = {
         ProtocolType = "consumer"
         Generation = 1
         Members = Map.ofList [ "one", groupMember ]
+        Tally = MemberTally.ofMembers (Map.ofList [ "one", groupMember ])
 }
 
 let private group phase = since 5L phase

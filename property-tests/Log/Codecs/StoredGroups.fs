@@ -137,7 +137,7 @@ let private groupTransaction (random: Random) : GroupTransaction = {
     LastTimeMs = large random
 }
 
-let private randomGroup (random: Random) : Group = {
+let private untalliedGroup (random: Random) : Group = {
     ProtocolType = orNull random
     Kind =
         Classic {
@@ -158,12 +158,17 @@ let private randomGroup (random: Random) : Group = {
         })
         |> Array.map (fun one -> one.MemberId, one)
         |> Map.ofArray
+    Tally = MemberTally.empty
     Offsets = randomOffsets random
     EmptySinceMs = large random
     Transactions =
         (ImmutableDictionary<int64, GroupTransaction>.Empty, several random large)
         ||> Array.fold (fun transactions producerId -> transactions.SetItem(producerId, groupTransaction random))
 }
+
+let private randomGroup (random: Random) =
+    let group = untalliedGroup random
+    { group with Tally = MemberTally.ofMembers group.Members }
 
 /// Makes dictionaries comparable: their own equality compares references.
 let private plainOffsets (offsets: ImmutableDictionary<TopicPartition, CommittedOffset>) =

@@ -58,7 +58,9 @@ let private mend (value: obj) : obj =
     match value with
     | :? ShardState as shard -> withObjects shard
     | :? CatalogState as catalog -> withIndexes catalog
-    | :? Group as group -> box { group with Members = Map [ for one in group.Members.Values -> one.MemberId, one ] }
+    | :? Group as group ->
+        let members = Map [ for one in group.Members.Values -> one.MemberId, one ]
+        box { group with Members = members; Tally = MemberTally.ofMembers members }
     | :? Producer as producer -> box { producer with EarlierSequences = 0 }
     | :? ConsumerGroup as group ->
         let topics = Map [ for topic in group.Topics.Values -> topic.Name, topic ]
