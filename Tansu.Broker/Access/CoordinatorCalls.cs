@@ -34,13 +34,16 @@ internal static class CoordinatorCalls
         Func<Task<GroupReply>> ask,
         ErrorCode tooLarge = ErrorCode.UnknownServerError)
     {
-        GroupReply? reply = null;
-        var error = await GuardAsync(async () =>
+        try
         {
-            reply = await ask();
-            return reply is GroupReply.GroupRefused refused ? Errors.Of(refused.refusal) : ErrorCode.None;
-        }, tooLarge);
-        return (error == ErrorCode.None ? reply : null, error);
+            var reply = await ask();
+            var error = reply is GroupReply.GroupRefused refused ? Errors.Of(refused.refusal) : ErrorCode.None;
+            return (error == ErrorCode.None ? reply : null, error);
+        }
+        catch (Exception failure) when (ErrorOf(failure, tooLarge) is { } error)
+        {
+            return (null, error);
+        }
     }
 
     /// <summary>Asks about a transactional id.</summary>
@@ -66,13 +69,9 @@ internal static class CoordinatorCalls
         {
             return await ask();
         }
-        catch (Exception failure) when (Errors.Of(failure, ApiFamily.Coordinator) is var (error, _))
+        catch (Exception failure) when (ErrorOf(failure, tooLarge) is { } error)
         {
             return error;
-        }
-        catch (EntryTooLargeException)
-        {
-            return tooLarge;
         }
     }
 
@@ -103,4 +102,8 @@ internal static class CoordinatorCalls
             context.Clock?.AddIntendedWait(begun);
         }
     }
+
+    /// <summary>The error code for a failed command; null for a bug.</summary>
+    private static ErrorCode? ErrorOf(Exception failure, ErrorCode tooLarge) =>
+        Errors.Of(failure, ApiFamily.Coordinator)?.Error ?? (failure is EntryTooLargeException ? tooLarge : null);
 }

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Tansu.Domain;
 
 namespace Tansu.Broker.Core;
@@ -7,8 +8,7 @@ internal sealed class CommitRetries(TimeProvider clock)
 {
     private const long MaxBytes = 4 << 20;
 
-    /// <summary>After a rebalance, a member consumes records again, and may reach a failed offset anew.</summary>
-    private readonly Dictionary<(string Group, string Member, int Generation, TopicPartition), SentCommits> _sent = [];
+    private readonly Dictionary<Key, SentCommits> _sent = [];
 
     /// <summary>An upper bound of the memory of the partitions without a commit in flight.</summary>
     private long _bytes;
@@ -19,13 +19,15 @@ internal sealed class CommitRetries(TimeProvider clock)
     public OffsetToCommit[] Arrive(string group, string member, int generation, List<OffsetToCommit> offsets)
     {
         var (nowMs, submitted) = (NowMs, new OffsetToCommit[offsets.Count]);
+        var client = new Client(group, member, generation);
         lock (_sent)
         {
             for (var index = 0; index < submitted.Length; index++)
             {
-                var key = (group, member, generation, offsets[index].Partition);
-                _sent[key] = RetriedCommits.arrive(nowMs, offsets[index], _sent.GetValueOrDefault(key));
-                submitted[index] = _sent[key].NewestCommit;
+                var key = new Key(client, offsets[index].Partition);
+                ref var sent = ref CollectionsMarshal.GetValueRefOrAddDefault(_sent, key, out _);
+                sent = RetriedCommits.arrive(nowMs, offsets[index], sent);
+                submitted[index] = sent.NewestCommit;
             }
         }
 
@@ -36,11 +38,12 @@ internal sealed class CommitRetries(TimeProvider clock)
     public void Finish(string group, string member, int generation, List<OffsetToCommit> offsets, bool isRetriable)
     {
         var nowMs = NowMs;
+        var client = new Client(group, member, generation);
         lock (_sent)
         {
             foreach (var offset in offsets)
             {
-                var key = (group, member, generation, offset.Partition);
+                var key = new Key(client, offset.Partition);
                 _sent.Remove(key, out var known);
                 var sent = RetriedCommits.finish(nowMs, offset.Offset, isRetriable, known!);
                 if (!RetriedCommits.isSettled(nowMs, sent))
@@ -56,7 +59,7 @@ internal sealed class CommitRetries(TimeProvider clock)
                 foreach (var (key, sent) in _sent.Where(static item => item.Value.CommitsInFlight == 0))
                 {
                     if (RetriedCommits.isSettled(nowMs, sent)
-                        || (_bytes += SizeOf(key.Group, key.Member, sent)) > MaxBytes / 2)
+                        || (_bytes += SizeOf(key.Client.Group, key.Client.Member, sent)) > MaxBytes / 2)
                     {
                         _sent.Remove(key);
                     }
@@ -68,4 +71,15 @@ internal sealed class CommitRetries(TimeProvider clock)
     private static long SizeOf(string group, string member, SentCommits sent) =>
         200 + (2L * (group.Length + member.Length + sent.NewestCommit.Metadata.Length))
         + (32L * sent.FailedOffsets.Length);
+
+    private readonly record struct Key(Client Client, TopicPartition Partition);
+
+    /// <summary>A member in one generation: after a rebalance, it may reach a failed offset anew.</summary>
+    private readonly record struct Client(string Group, string Member, int Generation)
+    {
+        /// <summary>Computed once for all partitions of a request.</summary>
+        private readonly int _hash = HashCode.Combine(Group, Member, Generation);
+
+        public override int GetHashCode() => _hash;
+    }
 }

@@ -20,7 +20,7 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
 
     public override bool IsPipelined => true;
 
-    public override async ValueTask<OffsetCommitResponse?> HandleAsync(
+    public override ValueTask<OffsetCommitResponse?> HandleAsync(
         RequestContext context,
         OffsetCommitRequest request)
     {
@@ -31,12 +31,12 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
         var renewal = isKnown ? topicAccess.RenewConfigsAndAclsAsync() : topicAccess.CatchUpCatalogAsync();
         if (renewal.IsCompleted)
         {
-            return await CommitAsync(context, request, byId, submitted: null);
+            return CommitAsync(context, request, byId, submitted: null);
         }
 
         // Another broker may have created the topic or more partitions, or changed permissions. Later requests of this
         // connection must not overtake this one, which would undo their newer commit.
-        return await context.HoldFollowingAsync(async submitted =>
+        return context.HoldFollowingAsync(async submitted =>
         {
             await renewal;
             return await CommitAsync(context, request, byId, submitted);
@@ -130,6 +130,7 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
         foreach (var topic in request.Topics)
         {
             var found = topicAccess.FindTopic(context, Operation.Read, byId, topic.TopicId, topic.Name);
+            batch.Offsets.EnsureCapacity(batch.Offsets.Count + topic.Partitions.Length);
             foreach (var one in topic.Partitions)
             {
                 batch.Add(

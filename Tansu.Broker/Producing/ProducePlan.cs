@@ -183,6 +183,8 @@ internal sealed class ProducePlan(
         var known = true;
         for (var index = 0; index < pending.Length; index++)
         {
+            // Wait here, which spares each request a suspended call.
+            await pending[index].Settled();
             known &= await FillAsync(_parts[index], pending[index], timeout);
         }
 

@@ -78,11 +78,8 @@ public sealed class GroupCoordinator
     /// all entries of other brokers.
     /// </summary>
     /// <exception cref="TimeoutException">The outcome was not known in time.</exception>
-    public async Task<GroupReply> AskAsync(string groupId, GroupCommand command, TimeSpan timeout)
-    {
-        var reply = await _replica.SubmitAsync(ShardCommand.NewAskGroup(groupId, command), Payload.None, timeout);
-        return ((ShardReply.GroupAnswered)reply).reply;
-    }
+    public async Task<GroupReply> AskAsync(string groupId, GroupCommand command, TimeSpan timeout) =>
+        ReplyOf(await _replica.SubmitAsync(ShardCommand.NewAskGroup(groupId, command), Payload.None, timeout));
 
     /// <summary>Commits offsets (OffsetCommit). Commits are decided in the order of these calls.</summary>
     /// <param name="groupId">The group.</param>
@@ -109,7 +106,7 @@ public sealed class GroupCoordinator
         var command = retentionMs != -1
             ? GroupCommand.NewCommitWithRetention(commit, retentionMs)
             : GroupCommand.NewCommitOffsets(commit);
-        var reply = await AskAsync(groupId, command, timeout);
+        var reply = ReplyOf(await SubmitBrieflyAsync(groupId, command, timeout));
         if (reply.IsOffsetsJudged && ((known > 0 && CommitEntry() == known) || IsEntryLate))
         {
             // A repeated commit has no event, and the event of this one may only look stuck. Both renew the session.
@@ -159,7 +156,7 @@ public sealed class GroupCoordinator
             return AfterPauseAsync(groupId, rejection, timeout, disconnect);
         }
 
-        var reply = await AskAsync(groupId, command, timeout);
+        var reply = ReplyOf(await SubmitBrieflyAsync(groupId, command, timeout));
         if (reply is GroupReply.JoinAwaits awaits)
         {
             return AwaitGenerationAsync(groupId, awaits, join.InstanceId, cancellationToken);
@@ -197,7 +194,7 @@ public sealed class GroupCoordinator
 
         if (GroupModule.syncProgress(sync, Known(groupId)).IsBringsAssignment)
         {
-            await AskAsync(groupId, GroupCommand.NewSync(sync), timeout);
+            await SubmitBrieflyAsync(groupId, GroupCommand.NewSync(sync), timeout);
         }
 
         var waiting = new GroupSync(
@@ -252,7 +249,9 @@ public sealed class GroupCoordinator
         var reply = await RejectIfPausedAsync(groupId, command, timeout) is { } rejection
             ? await AfterPauseAsync(groupId, rejection, timeout, disconnect)
             : await _largeHeartbeats.AskAsync(
-                ShardCommand.NewAskGroup(groupId, command), timeout, () => AskAsync(groupId, command, timeout));
+                ShardCommand.NewAskGroup(groupId, command),
+                timeout,
+                async () => ReplyOf(await SubmitBrieflyAsync(groupId, command, timeout)));
         Hear(groupId, memberId, isInLog: !isMember);
         return _options.IsCopy() ? RememberedIds.heartbeatReplyInCopy(command, reply) : reply;
     }
@@ -325,6 +324,16 @@ public sealed class GroupCoordinator
         await ActAsync();
         Job.Wake();
     }
+
+    private static GroupReply ReplyOf(ShardReply reply) => ((ShardReply.GroupAnswered)reply).reply;
+
+    /// <summary>
+    /// Submits a member's command, after which only its response remains to be sent. A thread that serves clients
+    /// commits it and responds, but only after the request has its place among the replies, with its deadline.
+    /// </summary>
+    private Task<ShardReply> SubmitBrieflyAsync(string groupId, GroupCommand command, TimeSpan timeout) =>
+        _replica.SubmitAsync(
+            ShardCommand.NewAskGroup(groupId, command), Payload.None, timeout, isBrief: ThisThread.IsLent);
 
     /// <summary>Rejects a command that may add a member if a restore keeps the group empty; otherwise null.</summary>
     private async Task<GroupReply?> RejectIfPausedAsync(string groupId, GroupCommand command, TimeSpan timeout) =>

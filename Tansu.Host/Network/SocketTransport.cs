@@ -13,6 +13,9 @@ internal sealed class SocketTransport : SocketState, ITransport
     // of buffers, until it sends something else. With many connections that is much memory, which no limit counts.
     private const int LetGoBytes = 32 * 1024;
 
+    // Up to this length, copying replies costs less than an asynchronous send.
+    private const int SmallBytes = 2048;
+
     private static readonly ArraySegment<byte>[] Nothing = [new([])];
 
     private readonly Receiver _receiver;
@@ -39,8 +42,17 @@ internal sealed class SocketTransport : SocketState, ITransport
     public bool TryReceive(Span<byte> destination, out int received) =>
         _tls is null ? _receiver.TryReceive(destination, out received) : _tls.TryReceive(destination, out received);
 
-    public ValueTask SendAsync(List<ArraySegment<byte>> pieces, Action onProgress) =>
-        _tls?.SendAsync(pieces, ReplySender.MaxPieceBytes, onProgress) ?? SendPlainAsync(pieces, onProgress);
+    public ValueTask SendAsync(List<ArraySegment<byte>> pieces, Action onProgress)
+    {
+        _receiver.ReleaseFromOthers();
+        if (_tls is not null)
+        {
+            return _tls.SendAsync(pieces, ReplySender.MaxPieceBytes, onProgress);
+        }
+
+        var first = Skip(pieces, 0, SendIfSmall(pieces));
+        return first == pieces.Count ? ValueTask.CompletedTask : SendPlainAsync(pieces, first, onProgress);
+    }
 
     public void StopReceiving()
     {
@@ -59,10 +71,29 @@ internal sealed class SocketTransport : SocketState, ITransport
         _receiver.Dispose();
     }
 
-    private async ValueTask SendPlainAsync(List<ArraySegment<byte>> pieces, Action onProgress)
+    /// <summary>Sends small replies as one piece, without waiting. Returns the bytes that the kernel took.</summary>
+    private int SendIfSmall(List<ArraySegment<byte>> pieces)
+    {
+        Span<byte> joined = stackalloc byte[SmallBytes];
+        var length = 0;
+        foreach (var piece in pieces)
+        {
+            if (!piece.AsSpan().TryCopyTo(joined[length..]))
+            {
+                return 0;
+            }
+
+            length += piece.Count;
+        }
+
+        // After an error nothing is sent, and the asynchronous call waits or throws.
+        return length == 0 ? 0 : Socket.Send(joined[..length], SocketFlags.None, out _);
+    }
+
+    private async ValueTask SendPlainAsync(List<ArraySegment<byte>> pieces, int first, Action onProgress)
     {
         var totalBytes = 0L;
-        for (var first = 0; first < pieces.Count;)
+        while (first < pieces.Count)
         {
             var count = CountToSend(pieces, first);
             var sent = count == 1

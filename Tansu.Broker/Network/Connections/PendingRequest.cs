@@ -6,26 +6,24 @@ namespace Tansu.Broker.Network;
 /// </summary>
 internal sealed class PendingRequest(FrameBuffer frame, ValueTask<Reply?> reply) : IDisposable
 {
-    private Reply? _taken;
-
     /// <summary>The length of the request in bytes.</summary>
     public int Length { get; } = frame.Length;
 
-    /// <summary>Whether <see cref="TakeReplyAsync"/> completes at once.</summary>
-    public bool IsCompleted => reply.IsCompleted;
+    /// <summary>The reply, to be awaited once and then stored in <see cref="Taken"/>.</summary>
+    public ValueTask<Reply?> Replying => reply;
 
-    /// <summary>Waits for the reply, which this object disposes. To be called once.</summary>
-    public async ValueTask<Reply?> TakeReplyAsync() => _taken = await reply.ConfigureAwait(false);
+    /// <summary>The reply once it is there, which this object disposes.</summary>
+    public Reply? Taken { get; set; }
 
     /// <summary>Tells the reply's observer that it was sent.</summary>
     /// <param name="begunAt">The timestamp at which sending began.</param>
     /// <param name="sentAt">The timestamp at which the kernel had taken the reply.</param>
-    public void Tell(long begunAt, long sentAt) => _taken?.Observer?.OnSent(begunAt, sentAt);
+    public void Tell(long begunAt, long sentAt) => Taken?.Observer?.OnSent(begunAt, sentAt);
 
     public void Dispose()
     {
-        _taken?.Dispose();
-        _taken = null;
+        Taken?.Dispose();
+        Taken = null;
         frame.Dispose();
     }
 }

@@ -56,13 +56,25 @@ internal sealed class ReplyQueue(Wire wire, ConnectionOptions options, Connectio
             while (requests.TryRead(out var request))
             {
                 // Take every request, even if the connection is broken: only this loop releases their memory.
-                isBroken |= !await GatherAsync(request, isBroken).ConfigureAwait(false);
+                _gathered.Add(request);
+                try
+                {
+                    request.Taken = await request.Replying.ConfigureAwait(false);
+                    isBroken |= !Gather(request.Taken, isBroken);
+                }
+#pragma warning disable CA1031 // The connection is the boundary: a bug in one request must not end the others.
+                catch (Exception error)
+#pragma warning restore CA1031
+                {
+                    Report(error);
+                    isBroken = true;
+                }
 
                 // Send ready replies together: one commit answers several requests, the first of them last.
-                while (!isBroken && wire.Sender.GatheredBytes < ReplySender.GatherBytes
-                    && requests.TryPeek(out var next) && next.IsCompleted && requests.TryRead(out next))
+                if (!isBroken && wire.Sender.GatheredBytes < ReplySender.GatherBytes
+                    && requests.TryPeek(out var next) && next.Replying.IsCompleted)
                 {
-                    isBroken = !await GatherAsync(next, isBroken).ConfigureAwait(false);
+                    continue;
                 }
 
                 isBroken |= !await FlushAsync().ConfigureAwait(false);
@@ -78,47 +90,38 @@ internal sealed class ReplyQueue(Wire wire, ConnectionOptions options, Connectio
         Invariant.Require(_gathered.Count == 0, "the queue of a connection ends with all its requests released");
     }
 
-    /// <summary>Waits for one reply and adds it to those to be sent. False if the connection must end.</summary>
-    private async ValueTask<bool> GatherAsync(PendingRequest request, bool isBroken)
+    /// <summary>Adds a reply to those to be sent. False if the connection must end.</summary>
+    private bool Gather(Reply? reply, bool isBroken)
     {
-        _gathered.Add(request);
-        try
+        if (reply is not null && !isBroken)
         {
-            var reply = await request.TakeReplyAsync().ConfigureAwait(false);
-            if (reply is not null && !isBroken)
-            {
-                wire.Sender.Gather(reply);
-            }
-
-            // Count no reply that ends the connection, and none for a failed request: later requests of the client must
-            // not take effect.
-            if (reply is { EndsConnection: true })
-            {
-                return false;
-            }
-
-            _answers.Answer();
-            return true;
+            wire.Sender.Gather(reply);
         }
-        catch (CloseConnectionException reason)
+
+        // Count no reply that ends the connection, and none for a failed request: later requests of the client must not
+        // take effect.
+        if (reply is { EndsConnection: true })
+        {
+            return false;
+        }
+
+        _answers.Answer();
+        return true;
+    }
+
+    /// <summary>Logs the failure of a request, unless it is an ordinary end of the connection.</summary>
+    private void Report(Exception error)
+    {
+        if (error is CloseConnectionException reason)
         {
             log.ClosingFor(reason);
         }
-        catch (RequestDroppedException)
-        {
-        }
-        catch (OperationCanceledException) when (wire.Closed.IsCancellationRequested)
-        {
-        }
-#pragma warning disable CA1031 // The connection is the boundary: a bug in one request must not end the others.
-        catch (Exception error)
-#pragma warning restore CA1031
+        else if (error is not RequestDroppedException
+            && !(error is OperationCanceledException && wire.Closed.IsCancellationRequested))
         {
             log.IsEndedByRequest = true;
             log.Error(error, "Closing the connection from {RemoteAddress}: a request failed");
         }
-
-        return false;
     }
 
     /// <summary>Sends the gathered replies and releases their requests. False if the connection is broken.</summary>
