@@ -9,6 +9,7 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Threads
 open Tansu.Host.Network
+open Tansu.PropertyTests
 open Tansu.PropertyTests.Host.Fixture
 
 /// Opens a connection and returns both ends.
@@ -202,7 +203,7 @@ type private Stalled() =
             client.Send [| 1uy |] |> ignore
             let! _ = isCommitting.WaitAsync patience
             client.Send [| 2uy |] |> ignore
-            do! Tansu.PropertyTests.Waiting.eventually "the second request has arrived" (fun () -> server.Available > 0 || served.Count = 2)
+            do! Waiting.eventually "the second request arrives" (fun () -> server.Available > 0 || served.Count = 2)
         }
 
     /// Ends the commit. Returns its thread, and the number of requests that were served before the next commit.
