@@ -78,11 +78,8 @@ public sealed class GroupCoordinator
     /// all entries of other brokers.
     /// </summary>
     /// <exception cref="TimeoutException">The outcome was not known in time.</exception>
-    public async Task<GroupReply> AskAsync(string groupId, GroupCommand command, TimeSpan timeout)
-    {
-        var reply = await _replica.SubmitAsync(ShardCommand.NewAskGroup(groupId, command), Payload.None, timeout);
-        return ((ShardReply.GroupAnswered)reply).reply;
-    }
+    public async Task<GroupReply> AskAsync(string groupId, GroupCommand command, TimeSpan timeout) =>
+        ReplyOf(await _replica.SubmitAsync(ShardCommand.NewAskGroup(groupId, command), Payload.None, timeout));
 
     /// <summary>Commits offsets (OffsetCommit). Commits are decided in the order of these calls.</summary>
     /// <param name="groupId">The group.</param>
@@ -109,7 +106,7 @@ public sealed class GroupCoordinator
         var command = retentionMs != -1
             ? GroupCommand.NewCommitWithRetention(commit, retentionMs)
             : GroupCommand.NewCommitOffsets(commit);
-        var reply = await AskAsync(groupId, command, timeout);
+        var reply = ReplyOf(await SubmitBrieflyAsync(groupId, command, timeout));
         if (reply.IsOffsetsJudged && ((known > 0 && CommitEntry() == known) || IsEntryLate))
         {
             // A repeated commit has no event, and the event of this one may only look stuck. Both renew the session.
@@ -159,7 +156,7 @@ public sealed class GroupCoordinator
             return AfterPauseAsync(groupId, rejection, timeout, disconnect);
         }
 
-        var reply = await AskAsync(groupId, command, timeout);
+        var reply = ReplyOf(await SubmitBrieflyAsync(groupId, command, timeout));
         if (reply is GroupReply.JoinAwaits awaits)
         {
             return AwaitGenerationAsync(groupId, awaits, join.InstanceId, cancellationToken);
@@ -197,7 +194,7 @@ public sealed class GroupCoordinator
 
         if (GroupModule.syncProgress(sync, Known(groupId)).IsBringsAssignment)
         {
-            await AskAsync(groupId, GroupCommand.NewSync(sync), timeout);
+            await SubmitBrieflyAsync(groupId, GroupCommand.NewSync(sync), timeout);
         }
 
         var waiting = new GroupSync(
@@ -252,7 +249,9 @@ public sealed class GroupCoordinator
         var reply = await RejectIfPausedAsync(groupId, command, timeout) is { } rejection
             ? await AfterPauseAsync(groupId, rejection, timeout, disconnect)
             : await _largeHeartbeats.AskAsync(
-                ShardCommand.NewAskGroup(groupId, command), timeout, () => AskAsync(groupId, command, timeout));
+                ShardCommand.NewAskGroup(groupId, command),
+                timeout,
+                async () => ReplyOf(await SubmitBrieflyAsync(groupId, command, timeout)));
         Hear(groupId, memberId, isInLog: !isMember);
         return _options.IsCopy() ? RememberedIds.heartbeatReplyInCopy(command, reply) : reply;
     }
@@ -269,22 +268,22 @@ public sealed class GroupCoordinator
     /// <param name="isOwn">Whether the entry has only commands of this broker.</param>
     internal void OnPublished(IReadOnlyList<ShardEvent> events, bool isOwn)
     {
-        // For each changed group, its members with signs of life, and whether this broker had heard all those earlier.
-        Dictionary<string, Dictionary<string, bool>>? changed = null;
+        Dictionary<string, GroupNews>? changed = null;
         for (var index = 0; index < events.Count; index++)
         {
-            if (events[index] is ShardEvent.GroupChanged happened)
+            if (events[index] is ShardEvent.GroupChanged happened && ConcernsMembers(happened.@event))
             {
                 _largeGroups.Notice(happened, _replica.Current);
                 changed ??= [];
-                if (!changed.TryGetValue(happened.groupId, out var members))
+                if (!changed.TryGetValue(happened.groupId, out var news))
                 {
-                    changed[happened.groupId] = members = [];
+                    changed[happened.groupId] = news = new GroupNews(Known(happened.groupId));
                 }
 
-                foreach (var (memberId, isOld) in SignsOfLife(happened, isOwn))
+                news.MayEndWaits |= GroupModule.mayEndWaits(happened.@event);
+                foreach (var memberId in GroupWatchModule.membersOf(happened.@event, news.Group))
                 {
-                    members[memberId] = isOld && members.GetValueOrDefault(memberId, true);
+                    news.Note(memberId, IsOldSignOfLife(happened, memberId, isOwn));
                 }
             }
         }
@@ -295,10 +294,13 @@ public sealed class GroupCoordinator
         }
 
         var isNews = false;
-        foreach (var (groupId, members) in changed)
+        foreach (var (groupId, news) in changed)
         {
-            isNews |= _timer.Learn(groupId, Find(groupId), members.GetValueOrDefault);
-            _waiters.Wake(groupId);
+            isNews |= _timer.Learn(groupId, news.Group, news.IsOld, news.MemberIds);
+            if (news.MayEndWaits)
+            {
+                _waiters.Wake(groupId);
+            }
         }
 
         if (isNews)
@@ -322,6 +324,16 @@ public sealed class GroupCoordinator
         await ActAsync();
         Job.Wake();
     }
+
+    private static GroupReply ReplyOf(ShardReply reply) => ((ShardReply.GroupAnswered)reply).reply;
+
+    /// <summary>
+    /// Submits a member's command, after which only its response remains to be sent. A thread that serves clients
+    /// commits it and responds, but only after the request has its place among the replies, with its deadline.
+    /// </summary>
+    private Task<ShardReply> SubmitBrieflyAsync(string groupId, GroupCommand command, TimeSpan timeout) =>
+        _replica.SubmitAsync(
+            ShardCommand.NewAskGroup(groupId, command), Payload.None, timeout, isBrief: ThisThread.IsLent);
 
     /// <summary>Rejects a command that may add a member if a restore keeps the group empty; otherwise null.</summary>
     private async Task<GroupReply?> RejectIfPausedAsync(string groupId, GroupCommand command, TimeSpan timeout) =>
@@ -384,18 +396,19 @@ public sealed class GroupCoordinator
         }, cancellationToken);
     }
 
-    /// <summary>The members that an event shows alive, and whether this broker has heard that earlier.</summary>
-    private (string MemberId, bool IsOld)[] SignsOfLife(ShardEvent.GroupChanged happened, bool isOwnEntry) =>
+    private static bool ConcernsMembers(GroupEvent happened) =>
+        happened is not GroupEvent.OffsetsCommitted { memberId: "" };
+
+    /// <summary>Whether this broker has heard an event's sign of life earlier; null if the event is none.</summary>
+    private bool? IsOldSignOfLife(ShardEvent.GroupChanged happened, string memberId, bool isOwnEntry) =>
         happened.@event switch
         {
-            GroupEvent.MembersSeen seen =>
-                Array.ConvertAll(seen.memberIds, id => (id, _marks.Claim(happened.groupId, id, isOwnEntry))),
+            GroupEvent.MembersSeen => _marks.Claim(happened.groupId, memberId, isOwnEntry),
 
             // An offset commit that was stuck in an outage says nothing about the member's present state.
-            GroupEvent.OffsetsCommitted commit => [(commit.memberId, commit.broker == _nonce && IsEntryLate)],
-            GroupEvent.MemberJoined joined => [(joined.joined.MemberId, false)],
-            GroupEvent.MemberAdmitted joined => [(joined.admitted.MemberId, false)],
-            _ => [],
+            GroupEvent.OffsetsCommitted commit => commit.broker == _nonce && IsEntryLate,
+            GroupEvent.MemberJoined or GroupEvent.MemberAdmitted => false,
+            _ => null,
         };
 
     private void Hear(string groupId, string memberId, bool isInLog = false, int holds = 0)
@@ -410,6 +423,11 @@ public sealed class GroupCoordinator
     private async Task HearAsync(string groupId, string memberId, TimeSpan timeout)
     {
         Hear(groupId, memberId);
+        if (!_options.IsShared)
+        {
+            return;
+        }
+
         try
         {
             await _replica.CatchUpAsync(_options.HeartbeatMaxAge, timeout);
