@@ -21,7 +21,9 @@ let private ofTally (group: Group) =
     if tally.Count = 0 then
         0L
     else
-        120L + 40L * int64 (tally.Offers.Count + tally.RebalanceTimeouts.Count) + tally.MetadataBytes
+        120L
+        + 40L * int64 (tally.Offers.Count + tally.RebalanceTimeouts.Count)
+        + tally.MetadataBytes
 
 /// A member without the metadata that it may share. The fixed part includes the coordinator's clock for the member.
 let private ofMember (groupMember: GroupMember) =
@@ -37,7 +39,10 @@ let private ofMember (groupMember: GroupMember) =
     320L
     + HeapBytes.ofText groupMember.MemberId
     + HeapBytes.ofText groupMember.InstanceId
-    + (if isNull groupMember.InstanceId then 0L else HeapBytes.MapEntry)
+    + (if isNull groupMember.InstanceId then
+           0L
+       else
+           HeapBytes.MapEntry)
     + HeapBytes.ofText groupMember.ClientId
     + HeapBytes.ofText groupMember.ClientHost
     + HeapBytes.ofBytes groupMember.Assignment

@@ -33,8 +33,7 @@ type PlacedMetadata = {
         | _ -> false
 
     interface IComparable with
-        member this.CompareTo(other: obj) =
-            this.Order(unbox<PlacedMetadata> other)
+        member this.CompareTo(other: obj) = this.Order(unbox<PlacedMetadata> other)
 
 /// Counts over the members of a group, so that no request of one member walks over all of them. The tally follows from
 /// the members, and is never stored.

@@ -126,7 +126,11 @@ module internal ClassicState =
         let answer (one: GroupMember) = {
             one with
                 Assignment = [||]
-                SeenAtEntry = if one.HasJoined then context.EntryNumber else one.SeenAtEntry
+                SeenAtEntry =
+                    if one.HasJoined then
+                        context.EntryNumber
+                    else
+                        one.SeenAtEntry
         }
 
         {

@@ -83,11 +83,7 @@ module ConsumerRules =
                 ->
                 ValueNone
             | Some _ -> ValueSome UnreleasedInstanceId
-            | None when
-                group.Members.ContainsKey beat.MemberId
-                || group.Tally.Count < settings.MaxSize
-                ->
-                ValueNone
+            | None when group.Members.ContainsKey beat.MemberId || group.Tally.Count < settings.MaxSize -> ValueNone
             | None -> ValueSome GroupMaxSizeReached
         else
             match GroupMembers.problem beat.MemberId beat.InstanceId group with

@@ -65,7 +65,10 @@ let private chunked () =
     use mock = new S3Mock({ ordinary with delay = TimeSpan.FromMilliseconds 500.0 })
     use broker = start mock
     let url = listenerOf broker.Process + path
-    let send _ = sendAsync "POST" url [ "Transfer-Encoding", "chunked" ] (Array.zeroCreate 6000)
+
+    let send _ =
+        sendAsync "POST" url [ "Transfer-Encoding", "chunked" ] (Array.zeroCreate 6000)
+
     stored (send 0).Result |> ignore
     Expect.allEqual [ for posted in Task.WhenAll(Array.init 200 send).Result -> posted.status ] 200 "the statuses"
 

@@ -193,7 +193,9 @@ let private excluded = [
         let struct (letter, stored) = translator.AsDeadLetter(&record, reason)
         Expect.equal (letter.Value.HasValue, stored) (false, reason) "the dead letter"
 
-        let schema = schemaOf "JSON" "{'additionalProperties':{'additionalProperties':{'type':'integer'}}}"
+        let schema =
+            schemaOf "JSON" "{'additionalProperties':{'additionalProperties':{'type':'integer'}}}"
+
         let invalid = tryAdd (excluding "s") (framed schema "{\"s\":{\"me: you\":true}}"B)
         Expect.stringContains invalid "me: you" "the whole reason"
 

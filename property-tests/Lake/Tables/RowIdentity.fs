@@ -188,7 +188,9 @@ let private ofTopics = [
                 1L, "unknown schema", "^$"
                 2L, RowProblems.AmbiguousValue + "two versions", @"several readings \(1 so far\). Soft-delete.*rebuild"
             ] do
-            let record = KafkaRecord(0, offset, 0L, bytesOf "other", bytesOf "v", ReadOnlyMemory.Empty)
+            let record =
+                KafkaRecord(0, offset, 0L, bytesOf "other", bytesOf "v", ReadOnlyMemory.Empty)
+
             Expect.isTrue (writer.Commit [ record, reason ]) "the commit"
             Expect.isMatch writer.Table.RowProblem problem reason
 

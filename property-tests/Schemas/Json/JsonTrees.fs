@@ -25,7 +25,8 @@ let rec private ours (item: JsonItem) : string =
 
 let rec private theirs (value: JsonElement) : string =
     let named (part: JsonProperty) =
-        Encoding.UTF8.GetString(JsonMarshal.GetRawUtf8PropertyName(part)) + theirs part.Value
+        Encoding.UTF8.GetString(JsonMarshal.GetRawUtf8PropertyName(part))
+        + theirs part.Value
 
     let shown = show value.ValueKind (value.GetRawText())
 
@@ -39,12 +40,22 @@ let private compare (tree: JsonTree) (text: byte[]) =
     let expected =
         try
             use document = JsonDocument.Parse(ReadOnlyMemory text)
-            if System.Text.Unicode.Utf8.IsValid(ReadOnlySpan text) then theirs document.RootElement else ""
+
+            if System.Text.Unicode.Utf8.IsValid(ReadOnlySpan text) then
+                theirs document.RootElement
+            else
+                ""
         with :? JsonException ->
             ""
 
     let item = tree.Parse(ReadOnlySpan text)
-    let found = if item.Kind = JsonValueKind.Undefined then "" else ours item
+
+    let found =
+        if item.Kind = JsonValueKind.Undefined then
+            ""
+        else
+            ours item
+
     Expect.equal found expected (Convert.ToHexString text)
     tree.Trim()
     expected <> ""
@@ -57,7 +68,15 @@ let private samples = [|
     "\"text\""
 |]
 
-let private signs = [| yield! "{}[]:,\"\\ \t\r\n/u0129.eE+-tnfa"B; 0uy; 11uy; 31uy; 127uy; 195uy; 239uy |]
+let private signs = [|
+    yield! "{}[]:,\"\\ \t\r\n/u0129.eE+-tnfa"B
+    0uy
+    11uy
+    31uy
+    127uy
+    195uy
+    239uy
+|]
 
 let tests =
     testList "JSON trees" [
@@ -105,9 +124,17 @@ let tests =
                     string (random.NextInt64(pown 10L (random.Next 18)))
 
                 let one (choices: string list) = List.randomChoiceWith random choices
-                let text = one [ ""; "-" ] + digits () + one [ ""; "." + digits (); ".0" + digits (); "e-3"; "E400" ]
+
+                let text =
+                    one [ ""; "-" ]
+                    + digits ()
+                    + one [ ""; "." + digits (); ".0" + digits (); "e-3"; "E400" ]
+
                 let item = tree.Parse(ReadOnlySpan(Encoding.UTF8.GetBytes text))
-                let expected = BitConverter.DoubleToInt64Bits(Double.Parse(text, CultureInfo.InvariantCulture))
+
+                let expected =
+                    BitConverter.DoubleToInt64Bits(Double.Parse(text, CultureInfo.InvariantCulture))
+
                 Expect.equal (BitConverter.DoubleToInt64Bits(item.GetDouble())) expected text
         }
     ]

@@ -35,7 +35,8 @@ type private Coordinated() =
                 | _ -> ()
         |]
 
-        let changed = events |> Array.collect (fun event -> GroupWatch.membersOf event this.Group)
+        let changed =
+            events |> Array.collect (fun event -> GroupWatch.membersOf event this.Group)
 
         let struct (learned, _) =
             GroupWatch.learn settings TimeSpan.Zero (Func<_, _>(fun _ -> false)) changed this.Group watch
