@@ -40,9 +40,6 @@ public abstract class Schema
     /// <summary>Whether Tansu understands the text. Otherwise no datum fits, and <see cref="Flaw"/> says why.</summary>
     public virtual bool IsReadable => true;
 
-    /// <summary>The position of a whole datum, from which the unions in its JSON are found.</summary>
-    public virtual Avro.JsonPlace Top => default;
-
     /// <summary>An upper estimate of the memory that this object holds, in bytes.</summary>
     public abstract long HeapBytes { get; }
 

@@ -22,7 +22,8 @@ let private ofTally (group: Group) =
         0L
     else
         120L
-        + 40L * int64 (tally.Offers.Count + tally.RebalanceTimeouts.Count)
+        + 40L * int64 tally.RebalanceTimeouts.Count
+        + Seq.sumBy (fun (names: string[]) -> 64L + 8L * int64 names.Length) tally.Offers.Keys
         + tally.MetadataBytes
 
 /// A member without the metadata that it may share. The fixed part includes the coordinator's clock for the member.

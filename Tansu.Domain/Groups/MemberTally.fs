@@ -1,6 +1,7 @@
 namespace Tansu.Domain
 
 open System
+open System.Collections.Generic
 
 /// The large metadata of a protocol, with the protocol's place among those of its member.
 [<RequireQualifiedAccess; CustomEquality; CustomComparison>]
@@ -45,8 +46,8 @@ type MemberTally = {
     Classics: int
     /// The number of members that wait for the next generation.
     Joined: int
-    /// The number of members that offer each protocol, by its name.
-    Offers: Map<string, int>
+    /// The number of classic members with each list of protocol names. Most groups have one list.
+    Offers: Map<string[], int>
     /// The number of members with each rebalance timeout in milliseconds.
     RebalanceTimeouts: Map<int, int>
     /// The sorted member ids of each instance id. There are two between the events that replace a static member.
@@ -123,8 +124,10 @@ module MemberTally =
                 Classics = tally.Classics + (if GroupMember.isClassic one then change else 0)
                 Joined = tally.Joined + (if one.HasJoined then change else 0)
                 Offers =
-                    (tally.Offers, one.Protocols |> Array.map _.Name |> Array.distinct)
-                    ||> Array.fold (fun offers name -> step change name offers)
+                    if GroupMember.isClassic one then
+                        step change (one.Protocols |> Array.map _.Name) tally.Offers
+                    else
+                        tally.Offers
                 RebalanceTimeouts = step change one.RebalanceTimeoutMs tally.RebalanceTimeouts
                 Instances = stepInstance change one tally.Instances
         }
@@ -147,9 +150,15 @@ module MemberTally =
 
         GroupMember.withProtocols (Array.mapi share one.Protocols) one
 
-    /// Whether all members of the classic protocol offer a protocol.
-    let internal isOfferedByAll (tally: MemberTally) (protocol: GroupProtocol) =
-        defaultArg (tally.Offers.TryFind protocol.Name) 0 = tally.Classics
+    /// Finds the names that all members of the classic protocol offer. A client may name thousands, so each name is
+    /// looked up and not searched for.
+    let internal offeredByAll (tally: MemberTally) =
+        let names = HashSet(Seq.tryHead tally.Offers.Keys |> Option.defaultValue [||])
+
+        for offer in tally.Offers.Keys do
+            names.IntersectWith offer
+
+        names
 
     /// The longest rebalance timeout of all members in milliseconds, and at least 0.
     let internal longestRebalanceMs (tally: MemberTally) =

@@ -58,7 +58,8 @@ internal sealed class AvroSchema : Schema
 
     public override long HeapBytes { get; }
 
-    public override JsonPlace Top => (_top ??= new(HasWrappedUnions() ? new JsonPlace(_root) : default)).Value;
+    /// <summary>The position of a whole datum, from which the unions in its JSON are found.</summary>
+    public JsonPlace Top => (_top ??= new(HasWrappedUnions() ? new JsonPlace(_root) : default)).Value;
 
     public override string ResolvedText(bool normalizes) => AvroPrinter.Print(_root, [], normalizes);
 

@@ -18,6 +18,9 @@ public readonly struct JsonPlace
     /// <summary>The position of an array's elements.</summary>
     public JsonPlace Element => _type is { Kind: AvroKind.Array } ? new(_type.Parts[0]) : default;
 
+    /// <summary>The position of a whole datum of a schema. Only Avro wraps its unions.</summary>
+    public static JsonPlace TopOf(Schema? schema) => schema is AvroSchema avro ? avro.Top : default;
+
     /// <summary>Whether this is a union with a branch of this name.</summary>
     public bool HasBranch(string name) => IsUnion && _type!.Positions!.ContainsKey(name);
 

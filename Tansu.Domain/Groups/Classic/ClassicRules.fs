@@ -11,13 +11,15 @@ module internal ClassicRules =
             protocolType <> "" && protocols.Length > 0
         else
             group.ProtocolType = protocolType
-            && Array.exists (MemberTally.isOfferedByAll group.Tally) protocols
+            && (MemberTally.offeredByAll group.Tally).Overlaps(protocols |> Seq.map _.Name)
 
     /// Finds the protocol that most members prefer among those that all support. If several have equal votes, the first
     /// by name wins.
     let private selectProtocol (group: Group) : string =
+        let common = MemberTally.offeredByAll group.Tally
+
         let vote (groupMember: GroupMember) =
-            Array.tryFind (MemberTally.isOfferedByAll group.Tally) groupMember.Protocols
+            groupMember.Protocols |> Array.tryFind (_.Name >> common.Contains)
 
         let votes =
             group.Members.Values
