@@ -312,7 +312,7 @@ let private limits = [
 
         for record in
             [
-                """{"key":"pin"}"""
+                """{"key":"pin","value":null}"""
                 largest
                 """{"headers":[{"key":"h","value":"a pin"}]}"""
             ] do

@@ -89,6 +89,8 @@ let setUp (bed: Testbed) =
             "message.timestamp.type", "LogAppendTime"
         if has Recompression then
             "compression.type", "lz4"
+            // At the default level, small batches stay on the receiving thread, where nothing can overtake them.
+            "compression.lz4.level", "10"
     ]
 
     administer bed [

@@ -126,11 +126,11 @@ let private valuesOf (sites: Sites) =
     ]
 
     Map [
-        for name in [ "topic"; "tables" ] do
+        for name in [ "topic"; "topics"; "tables" ] do
             name, topics
         for name in [ "subject"; "subjects"; "config"; "mode" ] do
             name, subjects
-        for name in [ "partition"; "from"; "offset" ] do
+        for name in [ "partition"; "partitions"; "from"; "offset" ] do
             name, [ "0"; "0"; "1" ]
         "group",
         [
@@ -192,7 +192,7 @@ let private staysHidden (draws: int) () =
     let random, parameters, values =
         Random(int Check.seed), parametersInSources (), valuesOf sites
 
-    let all = [ sites.Console; sites.Registry; sites.Catalog ]
+    let all = [ sites.Console; sites.Registry; sites.Catalog; sites.Producing ]
 
     let known =
         typeof<IHttpSite>.Assembly.GetTypes()

@@ -1,4 +1,4 @@
-/// The console, the registry and the catalog of a broker in this process, without sockets.
+/// The HTTP sites of a broker in this process, without sockets.
 module Tansu.PropertyTests.Handlers.Sites
 
 open System
@@ -99,6 +99,16 @@ type internal Sites() =
     member val LargeConsole = consoleOf Int64.MaxValue
     member val Registry: IHttpSite = WebWiring.RegistryOf((fun () -> broker), BrokerOptions.Defaults, true)
     member val Catalog: IHttpSite = WebWiring.CatalogOf(broker, lake)
+
+    member val Producing: IHttpSite =
+        let memory =
+            Tansu.Broker.Memory.HttpMemory(Work.WorkBudget(8L <<< 20, TimeProvider.System))
+
+        let site =
+            Producing.ProduceSite(BrokerOptions.Defaults, memory, TimeProvider.System)
+
+        site.Open(WebWiring.ProducerOf(broker, desk.Handlers, desk.Requests))
+        site
 
     /// Sends a request such as `GET /api/topics`. Returns the status and the body.
     member _.Send(site: IHttpSite, user: string, line: string, body: string, headers: string list) =
