@@ -16,9 +16,6 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
     CancellationToken stopping)
     where TState : class
 {
-    /// <summary>With more waiting commands, their replies are worth a thread beside the next commit.</summary>
-    private const int MaxCommandsOnLentThread = 64;
-
     private readonly Company _company = new(options.Peers, options.CompanyEntries);
     private volatile bool _isRead;
 
@@ -135,7 +132,8 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
                     waiting.Followers.Committed(HasCompany);
                     if (HasCommands)
                     {
-                        await ReturnThreadAsync();
+                        // A lent thread commits once and then returns to its clients.
+                        await waiting.Signal.ContinueElsewhereAsync();
                     }
 
                     continue;
@@ -161,11 +159,6 @@ internal sealed class ReplicaLoop<TState, TCommand, TEvent, TReply>(
             links?.End();
         }
     }
-
-    /// <summary>Returns a lent thread to its clients after each commit.</summary>
-    private ValueTask ReturnThreadAsync() => waiting.Commands.Count <= MaxCommandsOnLentThread
-        ? waiting.Signal.YieldAsync()
-        : waiting.Signal.ContinueElsewhereAsync();
 
     /// <summary>Polls the log if that is due, and returns null. Otherwise returns the time to sleep.</summary>
     private TimeSpan? PollOrFindWait(Peer? writer, TimeSpan rest)

@@ -42,21 +42,14 @@ public static class ThisThread
     /// <summary>Whether this thread is serving clients, and then runs the loops that get commands.</summary>
     public static bool IsLent => postponesLoops && postponesWaiters;
 
-    /// <summary>The number of times that this thread has postponed a loop. Only its changes have a meaning.</summary>
-    [field: ThreadStatic]
-    public static int Postponements { get; private set; }
-
     /// <summary>Whether a loop waits for this thread.</summary>
     public static bool HasPostponedLoops => loops is { Count: > 0 };
 
     /// <summary>
     /// Lends this thread, which is about to serve clients: at the end it runs the loops that got commands, and then
-    /// continues fetches that waited for the commits. A loop with further commands may postpone itself again.
+    /// continues fetches that waited for the commits.
     /// </summary>
-    /// <returns>
-    /// Dispose it before this thread waits for anything, and lend the thread again while
-    /// <see cref="HasPostponedLoops"/>.
-    /// </returns>
+    /// <returns>Dispose it before this thread waits for anything.</returns>
     public static Postponement Lend()
     {
         postponesWaiters = true;
@@ -77,37 +70,30 @@ public static class ThisThread
     {
         if (HasPostponedLoops && Stopwatch.GetElapsedTime(postponedAt) > MaxDelay)
         {
-            WakeLoopsElsewhere();
+            WakeLoops(lendsThread: false);
         }
     }
-
-    /// <summary>Wakes postponed loops on other threads.</summary>
-    public static void WakeLoopsElsewhere() => WakeLoops(lendsThread: false);
 
     /// <summary>Postpones a loop that has work, if this thread postpones loops now.</summary>
     internal static bool TryPostpone(WakeSignal loop)
     {
-        if (postponesLoops)
+        if (!postponesLoops)
         {
-            Postpone(loop);
+            return false;
         }
 
-        return postponesLoops;
-    }
-
-    /// <summary>
-    /// Postpones the next commit of a loop that runs on this lent thread. False if fetches wait for the thread, since
-    /// the commit should not wait for them.
-    /// </summary>
-    internal static bool TryPostponeAgain(WakeSignal loop)
-    {
-        var isFree = postponesWaiters && waiters is not { Count: > 0 };
-        if (isFree)
+        loops ??= [];
+        if (loops.Count == 0)
         {
-            Postpone(loop);
+            postponedAt = Stopwatch.GetTimestamp();
         }
 
-        return isFree;
+        if (!loops.Contains(loop))
+        {
+            loops.Add(loop);
+        }
+
+        return true;
     }
 
     /// <summary>
@@ -123,21 +109,6 @@ public static class ThisThread
 
         (waiters ??= []).Add(waiter);
         return true;
-    }
-
-    private static void Postpone(WakeSignal loop)
-    {
-        Postponements++;
-        loops ??= [];
-        if (loops.Count == 0)
-        {
-            postponedAt = Stopwatch.GetTimestamp();
-        }
-
-        if (!loops.Contains(loop))
-        {
-            loops.Add(loop);
-        }
     }
 
     private static bool StartPostponingLoops()

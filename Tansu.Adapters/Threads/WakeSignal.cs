@@ -87,25 +87,14 @@ internal sealed class WakeSignal(TimeProvider timeProvider) : IValueTaskSource
         lock (_lock)
         {
             _lentThreadId = 0;
-            return _isGiven ? ValueTask.CompletedTask : BeginWait();
-        }
-    }
+            if (_isGiven)
+            {
+                return ValueTask.CompletedTask;
+            }
 
-    /// <summary>
-    /// Lets a lent thread serve its clients before the loop's next work. The loop continues on that thread or on
-    /// another that brings a command first. If the thread has other work, the loop continues on the thread pool.
-    /// </summary>
-    public ValueTask YieldAsync()
-    {
-        if (!IsOnLentThread || !ThisThread.TryPostponeAgain(this))
-        {
-            return ContinueElsewhereAsync();
-        }
-
-        lock (_lock)
-        {
-            _lentThreadId = 0;
-            return BeginWait();
+            _wait.Reset();
+            _isLoopWaiting = true;
+            return new ValueTask(this, _wait.Version);
         }
     }
 
@@ -117,13 +106,6 @@ internal sealed class WakeSignal(TimeProvider timeProvider) : IValueTaskSource
             await Task.Yield();
             _lentThreadId = 0;
         }
-    }
-
-    private ValueTask BeginWait()
-    {
-        _wait.Reset();
-        _isLoopWaiting = true;
-        return new ValueTask(this, _wait.Version);
     }
 
     void IValueTaskSource.GetResult(short token) => _wait.GetResult(token);

@@ -15,9 +15,6 @@ internal sealed class Receiver : IReceiver, IValueTaskSource, IDisposable
     /// </summary>
     private const int MaxInARow = 4;
 
-    /// <summary>After more bytes, the next requests are worth receiving beside the commit.</summary>
-    private const int MaxKeptBytes = 32 * 1024;
-
     private readonly Socket _socket;
     private readonly ReceiverThreads? _threads;
     private readonly long _tag;
@@ -27,15 +24,6 @@ internal sealed class Receiver : IReceiver, IValueTaskSource, IDisposable
     private bool _isArmedBefore;
     private int _isWaiting;
     private volatile bool _isDisposed;
-
-    /// <summary>The bytes received since the last wait.</summary>
-    private long _receivedBytes;
-
-    /// <summary>The id of the thread in <see cref="OnReadable"/>; 0 for none.</summary>
-    private volatile int _servingThreadId;
-
-    /// <summary>The id of the thread that keeps the socket unarmed during a wait; 0 for none.</summary>
-    private int _keepingThreadId;
 
     /// <param name="socket">The socket, which no longer blocks.</param>
     /// <param name="threads">The threads that wait for the socket; null to let .NET wait.</param>
@@ -80,62 +68,11 @@ internal sealed class Receiver : IReceiver, IValueTaskSource, IDisposable
 
         // A read that does not fill the memory has brought everything, so another read would be in vain.
         _isEmpty = error == SocketError.WouldBlock || received < destination.Length;
-        _receivedBytes += received;
         return error == SocketError.Success;
     }
 
-    /// <summary>
-    /// Called by one of the threads when there is something to read. The thread may then keep the socket, and must call
-    /// <see cref="Release"/> or <see cref="IsReadableOrRelease"/>.
-    /// </summary>
-    public void OnReadable()
-    {
-        _servingThreadId = Environment.CurrentManagedThreadId;
-        Continue(isHere: true);
-        _servingThreadId = 0;
-    }
-
-    /// <summary>Lets all threads wait for the socket again, if the calling one keeps it.</summary>
-    public void Release()
-    {
-        if (TryTakeFrom(Environment.CurrentManagedThreadId))
-        {
-            Arm(_threads!);
-        }
-    }
-
-    /// <summary>
-    /// Whether the calling thread has kept the socket and bytes have arrived, so that it must call
-    /// <see cref="OnReadable"/>. Otherwise does the same as <see cref="Release"/>.
-    /// </summary>
-    public bool IsReadableOrRelease()
-    {
-        if (!TryTakeFrom(Environment.CurrentManagedThreadId))
-        {
-            return false;
-        }
-
-        var isReadable = IsReadable();
-        if (!isReadable)
-        {
-            Arm(_threads!);
-        }
-
-        return isReadable;
-    }
-
-    /// <summary>
-    /// Takes the socket from another thread that keeps it. To be called before each reply: after a timeout, that thread
-    /// may still wait for a stalled disk.
-    /// </summary>
-    public void ReleaseFromOthers()
-    {
-        var keeper = Volatile.Read(ref _keepingThreadId);
-        if (keeper != 0 && keeper != Environment.CurrentManagedThreadId && TryTakeFrom(keeper))
-        {
-            Arm(_threads!);
-        }
-    }
+    /// <summary>Called by one of the threads when there is something to read.</summary>
+    public void OnReadable() => Continue(isHere: true);
 
     /// <summary>Ends a wait. The socket must be closed before.</summary>
     public void Dispose()
@@ -150,9 +87,6 @@ internal sealed class Receiver : IReceiver, IValueTaskSource, IDisposable
 
     private ValueTask WaitAsync(ReceiverThreads threads)
     {
-        var threadId = Environment.CurrentManagedThreadId;
-        var mayKeep = _servingThreadId == threadId && _isEmpty && _receivedBytes <= MaxKeptBytes;
-        _receivedBytes = 0;
         _readable.Reset();
 
         // The exchange is a fence: either this thread sees the disposal, or the disposing thread sees the wait.
@@ -161,32 +95,12 @@ internal sealed class Receiver : IReceiver, IValueTaskSource, IDisposable
         {
             Continue(isHere: false);
         }
-        else if (mayKeep)
-        {
-            Volatile.Write(ref _keepingThreadId, threadId);
-        }
         else
         {
             Arm(threads);
         }
 
         return new ValueTask(this, _readable.Version);
-    }
-
-    private bool TryTakeFrom(int threadId) =>
-        Interlocked.CompareExchange(ref _keepingThreadId, 0, threadId) == threadId;
-
-    private bool IsReadable()
-    {
-        try
-        {
-            return _socket.Available > 0;
-        }
-        catch (Exception error) when (error is SocketException or ObjectDisposedException)
-        {
-            // The next receive throws the same exception.
-            return true;
-        }
     }
 
     private void Arm(ReceiverThreads threads)

@@ -86,70 +86,29 @@ internal sealed class ReceiverThreads : IDisposable
 
     private void Loop()
     {
-        Queue<Receiver> kept = [];
         while (!_isEnding)
         {
-            using (ThisThread.Lend())
-            {
-                Serve(kept);
-            }
-
-            // Requests that have arrived during the commit need no other thread.
-            for (var left = kept.Count; left > 0; left--)
-            {
-                if (kept.Dequeue() is var receiver && receiver.IsReadableOrRelease())
-                {
-                    kept.Enqueue(receiver);
-                }
-            }
+            Serve();
         }
-
-        ThisThread.WakeLoopsElsewhere();
     }
 
     /// <summary>
-    /// Starts the requests of the kept sockets, or else waits for a client. While a loop waits to commit, the thread
-    /// also starts requests of other clients that no other thread has taken, so that one commit stores all of them.
+    /// Waits for a client and starts its request. While a loop waits to commit that request, the thread also starts
+    /// requests of other clients that no other thread has taken, so that one commit stores all of them.
     /// </summary>
-    private void Serve(Queue<Receiver> kept)
+    private void Serve()
     {
-        var isIdle = kept.Count == 0 && !ThisThread.HasPostponedLoops;
-        for (var left = kept.Count; left > 0; left--)
+        var tag = _epoll.Wait(Timeout.Infinite);
+        using var lent = ThisThread.Lend();
+        for (var served = 1; tag is not null and not Ending; served++)
         {
-            Serve(kept.Dequeue(), kept);
-        }
-
-        for (var served = 0; served < MaxServed && (isIdle || ThisThread.HasPostponedLoops) && !_isEnding; served++)
-        {
-            if (_epoll.Wait(isIdle ? Timeout.Infinite : 0) is not { } tag || tag == Ending)
-            {
-                return;
-            }
-
             // The connection may have been closed meanwhile.
-            isIdle = false;
-            if (_receivers.TryGetValue(tag, out var receiver))
+            if (_receivers.TryGetValue(tag.Value, out var receiver))
             {
-                Serve(receiver, kept);
+                receiver.OnReadable();
             }
-        }
-    }
 
-    /// <summary>
-    /// Starts a socket's requests, and keeps the socket if they wait for a commit. Its next requests could only join
-    /// the commit after that one, so waking a thread for each would gain nothing.
-    /// </summary>
-    private static void Serve(Receiver receiver, Queue<Receiver> kept)
-    {
-        var postponements = ThisThread.Postponements;
-        receiver.OnReadable();
-        if (ThisThread.Postponements != postponements && kept.Count < MaxServed)
-        {
-            kept.Enqueue(receiver);
-        }
-        else
-        {
-            receiver.Release();
+            tag = served < MaxServed && ThisThread.HasPostponedLoops && !_isEnding ? _epoll.Wait(0) : null;
         }
     }
 }

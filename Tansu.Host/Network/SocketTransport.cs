@@ -44,7 +44,6 @@ internal sealed class SocketTransport : SocketState, ITransport
 
     public ValueTask SendAsync(List<ArraySegment<byte>> pieces, Action onProgress)
     {
-        _receiver.ReleaseFromOthers();
         if (_tls is not null)
         {
             return _tls.SendAsync(pieces, ReplySender.MaxPieceBytes, onProgress);

@@ -9,7 +9,6 @@ open System.Threading.Tasks
 open Expecto
 open Tansu.Adapters.Threads
 open Tansu.Host.Network
-open Tansu.PropertyTests
 open Tansu.PropertyTests.Host.Fixture
 
 /// Opens a connection and returns both ends.
@@ -163,88 +162,9 @@ let private gathering =
             Expect.equal areWaiting [| true; true; true |] "not before all of them"
         })
 
-/// A connection each of whose bytes is a command for a loop. The loop's first commit blocks its thread.
-type private Stalled() =
-    let threads = ReceiverThreads.TryStart 2
-    let client, server = connect ()
-    let receiver = new Receiver(server, threads)
-    let signal = WakeSignal TimeProvider.System
-    let isCommitting = new SemaphoreSlim 0
-    let mayGoOn = new SemaphoreSlim 0
-    let served = Collections.Concurrent.ConcurrentQueue<int>()
-
-    let commit =
-        task {
-            do! signal.WaitAsync Timeout.InfiniteTimeSpan
-            isCommitting.Release() |> ignore
-            mayGoOn.Wait patience |> ignore
-            let threadId = Environment.CurrentManagedThreadId
-            do! signal.YieldAsync()
-            return threadId, served.Count
-        }
-
-    let read =
-        task {
-            Expect.isFalse (fst (tryReceive receiver (Memory(Array.zeroCreate 10)))) "nothing yet"
-
-            while served.Count < 2 do
-                let! _ = receive receiver (Memory(Array.zeroCreate 10))
-                served.Enqueue Environment.CurrentManagedThreadId
-                signal.RunLoopHere()
-        }
-
-    member _.Receiver = receiver
-    member _.Served = List.ofSeq served
-    member _.Read = read.WaitAsync patience
-
-    /// Sends one request, and another while the first is being committed.
-    member _.SendTwo() =
-        task {
-            client.Send [| 1uy |] |> ignore
-            let! _ = isCommitting.WaitAsync patience
-            client.Send [| 2uy |] |> ignore
-            do! Waiting.eventually "the second request arrives" (fun () -> server.Available > 0 || served.Count = 2)
-        }
-
-    /// Ends the commit. Returns its thread, and the number of requests that were served before the next commit.
-    member _.Finish() =
-        mayGoOn.Release() |> ignore
-        commit.WaitAsync patience
-
-    interface IDisposable with
-        member _.Dispose() =
-            server.Dispose()
-            receiver.Dispose()
-            client.Dispose()
-            threads.Dispose()
-
-let private keeping =
-    testList "a thread that commits" [
-        testCaseTask "serves the requests that have arrived meanwhile, before the next commit" (fun () ->
-            task {
-                use stalled = new Stalled()
-                do! stalled.SendTwo()
-                let! committer, served = stalled.Finish()
-                do! stalled.Read
-                Expect.equal stalled.Served [ committer; committer ] "no other thread is woken"
-                Expect.equal served 2 "the next commit has the second request"
-            })
-
-        testCaseTask "loses the socket when another thread sends a reply, as after a timeout" (fun () ->
-            task {
-                use stalled = new Stalled()
-                do! stalled.SendTwo()
-                stalled.Receiver.ReleaseFromOthers()
-                do! stalled.Read
-                let! committer, _ = stalled.Finish()
-                Expect.notEqual stalled.Served[1] committer "another thread serves the client during the stall"
-            })
-    ]
-
 let all =
     testList "receiver" [
         tests "with threads" (fun () -> ReceiverThreads.TryStart 2)
         tests "as .NET does it" (fun () -> null)
         gathering
-        keeping
     ]
