@@ -24,7 +24,7 @@ public sealed class StoreChecker(Func<StoreOptions, Task<IStore>> openAsync, Sto
     private const int ParallelReads = 16;
 
     /// <summary>Neighbouring chunks are read together up to this length, since each read may be a request.</summary>
-    private const int PortionBytes = 1024 * 1024;
+    private const int PortionBytes = 512 * 1024;
 
     /// <summary>More chunks would need large arrays, which cause full garbage collections.</summary>
     private const int PortionChunks = 1024;
