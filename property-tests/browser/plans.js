@@ -324,6 +324,7 @@ async function idleNames(user) {
         await press('Continue');
         await press('Show preview');
         await press('Reset');
+        await closed(page);
         await row(/^old\.idle 0 /);
         assert.deepEqual(await committed('old.group-249'), ['old.idle 0']);
         await api('DELETE', 'group', { group: 'old.group-249' });
