@@ -121,6 +121,14 @@ let private mistakes = [
                 let first = send (HttpSlots.MinLimit - 1)
                 let! last = registry.Send(head list "shop:right" 0)
                 Expect.equal last 200 "on the last free connection"
+
+                // A login that is evicted before its check gets 429 instead of 401.
+                if evicted = 401 then
+                    do!
+                        eventually "the logins have failed" (fun () ->
+                            registry.Time.Advance(TimeSpan.FromMilliseconds 25.0)
+                            registry.Desk.Broker.Logins.FailureCount >= int64 first.Length)
+
                 let crowd = Array.append first (send 20)
                 let response = registry.Send(head list "shop:right" 0)
                 registry.Time.Advance(TimeSpan.FromSeconds 1.0)
