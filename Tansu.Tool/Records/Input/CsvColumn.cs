@@ -128,15 +128,13 @@ internal sealed partial class CsvColumn
             case DataKind.Float or DataKind.Double when text is "NaN" or "Infinity" or "-Infinity":
                 json.WriteStringValue(text);
                 break;
-            case DataKind.Timestamp or DataKind.LocalTimestamp when DateTime.TryParseExact(
-                text, DigitTimes, CultureInfo.InvariantCulture, DateTimeStyles.None, out var time)
-                && time.Year is >= 1900 and < 2100:
-                throw Reject(text, "can be read in two ways, as a date or a count: write it as 2026-01-31T12:00:00Z");
             case not null when IsNumber(_type):
             case DataKind.Struct when text is not ['{', ..] && Array.TrueForAll(_type.Parts, IsNumber):
+                WriteNumber(json, text);
+                break;
             case DataKind.Timestamp or DataKind.LocalTimestamp
                 when text.Length >= MinTimestampDigits && !text.ContainsAnyExceptInRange('0', '9'):
-                WriteNumber(json, text);
+                WriteCount(json, text);
                 break;
             case DataKind.Date or DataKind.Timestamp or DataKind.LocalTimestamp:
                 json.WriteStringValue(Written.Date(text[..Math.Min(text.Length, DateLength)]) is not null
@@ -153,6 +151,17 @@ internal sealed partial class CsvColumn
                 json.WriteStringValue(cell);
                 break;
         }
+    }
+
+    private void WriteCount(Utf8JsonWriter json, ReadOnlySpan<char> digits)
+    {
+        if (DateTime.TryParseExact(digits, DigitTimes, CultureInfo.InvariantCulture, DateTimeStyles.None, out var time)
+            && time.Year is >= 1900 and < 2100)
+        {
+            throw Reject(digits, "can be read in two ways, as a date or a count: write it as 2026-01-31T12:00:00Z");
+        }
+
+        WriteNumber(json, digits);
     }
 
     private void WriteJson(Utf8JsonWriter json, ReadOnlySpan<char> text)
