@@ -1,10 +1,11 @@
-/// The package and the samples, outside of the repository.
+/// The package, the samples and the programs of the .NET guide, outside of the repository.
 module Tansu.PropertyTests.Testing.Samples
 
 open System
 open System.Diagnostics
 open System.IO
 open System.Text.Json.Nodes
+open System.Text.RegularExpressions
 open System.Threading
 open Expecto
 open Tansu.PropertyTests
@@ -240,4 +241,81 @@ let private onNet8 =
 
         expectNoChild "after the kill"
 
-let tests = testList "samples" [ onNet10; onNet8 ]
+/// Builds the program that the .NET guide saves as `name`.cs, for a broker at `address`. Returns its assembly.
+let private buildFromGuide (folder: string) (address: string) (name: string) =
+    let page = File.ReadAllText $"{Machine.repository}/docs/guides/dotnet.md"
+
+    let code =
+        Regex.Match(page, $"(?s)`dotnet run {name}.cs`.*?```csharp\n(.*?)```").Groups[1].Value
+
+    Expect.stringContains code "localhost:9092" name
+    File.WriteAllText($"{folder}/{name}.cs", code.Replace("localhost:9092", address))
+
+    runWith [] folder [
+        "dotnet"
+        "build"
+        $"{name}.cs"
+        "--disable-build-servers"
+        "-p:NuGetAudit=false"
+        "--artifacts-path"
+        $"{folder}/artifacts"
+        "--output"
+        $"{folder}/{name}"
+    ]
+    |> ignore
+
+    $"{name}/{name}.dll"
+
+let private guide =
+    testCase "the programs of docs/guides/dotnet.md produce, consume, retry and outlast a broker restart"
+    <| fun () ->
+        Machine.need "curl"
+        use scratch = new RealBroker.Scratch()
+        let run = runWith [] scratch.Path
+        let address = $"127.0.0.1:{Machine.freePort ()}"
+        let url = $"http://127.0.0.1:{Machine.freePort ()}"
+        let hello = buildFromGuide scratch.Path address "hello"
+        let shop = buildFromGuide scratch.Path address "shop"
+        let flags = [ "--listener-url"; $"tcp://{address}"; "--storage-engine"; scratch.Store ]
+        use first = RealBroker.RealBroker.Start(scratch.Path, flags)
+
+        let tansu (arguments: string list) =
+            (Using.result (RealBroker.run scratch.Path [ "BOOTSTRAP_SERVER", $"tcp://{address}" ] arguments)).output
+
+        for offset in [ 0; 1 ] do
+            Expect.stringContains (run [ "dotnet"; hello ]) $"{offset} anna: home" "the group's next record"
+
+        let log = Path.Combine(scratch.Path, "shop.log")
+        File.WriteAllText(log, "")
+
+        let expectPrinted (text: string) =
+            askUntil
+                Using.patience
+                (fun () -> File.ReadAllText log)
+                (fun (printed: string) -> printed.Contains text)
+                (fun printed -> $"'{text}' is missing from: {printed}")
+            |> ignore
+
+        let order (item: string) (attempt: int) =
+            run [ "curl"; "--fail"; "-X"; "POST"; $"{url}/orders/{item}" ] |> ignore
+            expectPrinted $"{item}, attempt {attempt}"
+
+        let command = $"exec dotnet {shop} --urls {url} >>shop.log 2>&1"
+        use running = Process.Start(startOf [] scratch.Path [ "bash"; "-c"; command ])
+
+        try
+            expectPrinted "Application started"
+            Expect.isMatch (tansu [ "topic"; "list" ]) @"orders +3\b" "the provisioned topic"
+            order "tea" 1
+            order "soup" 2
+            expectPrinted "to dead letter queue topic"
+            let letters = tansu [ "cat"; "consume"; "wolverine-dead-letter-queue" ]
+            Expect.equal letters "{\"item\":\"soup\"}\n" "the dead letters"
+            first.Kill()
+            use _second = RealBroker.RealBroker.Start(scratch.Path, flags)
+            order "cake" 1
+        finally
+            running.Kill()
+            running.WaitForExit()
+
+let tests = testList "samples" [ onNet10; onNet8; guide ]
