@@ -46,10 +46,9 @@ public static class BrokerCommand
         }
         catch (Exception error) when (error is ListenException or StoreException or ClusterFileException)
         {
-            var remedy = error.InnerException is UnauthorizedAccessException
-                && error is StoreException && kafka.ImageDirectory is { } directory
-                    ? $" {StorePlacement.AccessRemedy(directory)}"
-                    : "";
+            var remedy = error is StoreException { InnerException: UnauthorizedAccessException }
+                ? kafka.AccessRemedy
+                : "";
             log.Event("broker.failed").Fatal("{Reason:l}", error.Message + remedy);
             return 1;
         }

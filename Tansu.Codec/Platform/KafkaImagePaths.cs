@@ -1,3 +1,5 @@
+using System.IO.Enumeration;
+
 namespace Tansu.Codec.Platform;
 
 /// <summary>The paths at which users mount files into Kafka's Linux container images.</summary>
@@ -34,13 +36,13 @@ public static class KafkaImagePaths
 
     /// <summary>Whether a path lies in another mount than the container's root.</summary>
     /// <param name="path">The full path.</param>
-    /// <param name="skipsTmp">Whether to ignore a tmpfs at /tmp.</param>
-    public static bool IsOnVolume(string path, bool skipsTmp = false)
+    /// <param name="skippedTmp">A pattern for the types of file system that do not count at /tmp.</param>
+    public static bool IsOnVolume(string path, string skippedTmp = "")
     {
         const string Mounts = "/proc/self/mounts";
         return File.Exists(Mounts) && File.ReadLines(Mounts).Any(line =>
             line.Split(' ') is [_, not "/" and var mount, var type, ..]
-            && !(skipsTmp && mount == "/tmp" && type == "tmpfs")
+            && !(mount == "/tmp" && FileSystemName.MatchesSimpleExpression(skippedTmp, type))
             && $"{path}/".StartsWith($"{mount}/", StringComparison.Ordinal));
     }
 }

@@ -15,6 +15,12 @@ internal sealed class KafkaImport
     private readonly KafkaSettings _settings;
     private readonly ListenerSpec[] _listeners = [];
 
+    /// <summary>The directory that the image has chosen for the store.</summary>
+    private readonly string? _imageDirectory;
+
+    /// <summary>Says that log.dirs has chosen the store, outside the image.</summary>
+    private readonly string? _storeNote;
+
     /// <summary>Translates the settings among a broker's variables.</summary>
     /// <param name="given">The variables.</param>
     /// <param name="isImage">Whether the broker stands in for Kafka in its container image.</param>
@@ -44,10 +50,11 @@ internal sealed class KafkaImport
 
         IsEnabled = true;
         IsImage = isImage;
-        ImageDirectory = Deployment.Check(_settings, isImage);
+        _imageDirectory = Deployment.Check(_settings, isImage);
         if (!isImage && Variables.GetValueOrDefault(BrokerFlags.StorageEngine.Variable) is { } store)
         {
-            Notes.Add($"The store is {store}, in log.dirs. To choose another directory, set STORAGE_ENGINE");
+            _storeNote = $"The store is {store}, in log.dirs. To choose another directory, set STORAGE_ENGINE";
+            Notes.Add(_storeNote);
         }
 
         ReadyLines = isImage ? ImageStart.ReadyLines(_settings) : [];
@@ -74,8 +81,9 @@ internal sealed class KafkaImport
     /// <summary>Whether the broker stands in for Kafka in its container image.</summary>
     public bool IsImage { get; }
 
-    /// <summary>The directory that the image has chosen for the store; otherwise null.</summary>
-    public string? ImageDirectory { get; }
+    /// <summary>The end of the error for a store that these settings have placed, and that is not writable.</summary>
+    public string AccessRemedy =>
+        $" {(_imageDirectory is null ? _storeNote : StorePlacement.AccessRemedy(_imageDirectory))}".TrimEnd();
 
     /// <summary>The defaults for Tansu's variables.</summary>
     public IReadOnlyDictionary<string, string> Variables => _settings.Variables;

@@ -16,7 +16,7 @@ internal static class StorePlacement
         // A read-only container has a tmpfs at /tmp, which is not meant for records unless log.dirs says so.
         var hasOwn = KafkaImagePaths.IsOnVolume(KafkaImagePaths.OwnVolume);
         var place = Array.Find(places, static one => Directory.Exists(Path.Combine(one, Folder)))
-            ?? Array.Find(places, one => KafkaImagePaths.IsOnVolume(one, skipsTmp: hasOwn && !named.Contains(one)))
+            ?? Array.Find(places, one => KafkaImagePaths.IsOnVolume(one, hasOwn && !named.Contains(one) ? "tmpfs" : ""))
             ?? KafkaImagePaths.OwnVolume;
         var earlier = Path.Combine(KafkaImagePaths.OwnVolume, Folder);
         if (place != KafkaImagePaths.OwnVolume && Directory.Exists(earlier))
@@ -93,7 +93,9 @@ internal static class StorePlacement
     {
         var isSample = KafkaNames.Matches(place, KafkaImagePaths.SampleDirectories);
         var hasOtherVolume = IsVolume(workingDirectory) || IsVolume(Path.Combine(workingDirectory, Folder));
-        return KafkaImagePaths.IsOnVolume(place, skipsTmp: true) || !(isSample || hasOtherVolume);
+
+        // systemd's PrivateTmp and an emptyDir are mounts from a disk at /tmp, but are emptied like a tmpfs.
+        return KafkaImagePaths.IsOnVolume(place, skippedTmp: "*") || !(isSample || hasOtherVolume);
 
         static bool IsVolume(string path) => Path.GetDirectoryName(path) is { } parent
             && KafkaImagePaths.IsOnVolume(path)

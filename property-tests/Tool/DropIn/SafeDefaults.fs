@@ -118,6 +118,20 @@ let private earlierStore =
             broker.Log |> has [ $"Data is stored in {scratch.Path}/tansu-data" ]
             broker.Terminate() |> ignore
 
+let private privateTmp =
+    testCase "a sample log.dirs is not used even if /tmp is a mount, as under systemd's PrivateTmp"
+    <| fun () ->
+        use scratch = new Scratch()
+
+        let script = "mount --rbind /tmp /tmp && exec \"$@\""
+        let unshared = [ "unshare"; "--map-root-user"; "--mount"; "sh"; "-c"; script; "sh" ]
+        let variables = [ "KAFKA_CONFIG", "env"; "KAFKA_LOG_DIRS", $"/tmp/kraft-{Guid.NewGuid()}" ]
+
+        use broker =
+            RealBroker.Start(scratch.Path, [], listening @ variables, unshared @ tansu)
+
+        broker.Log |> has [ $"Data is stored in {scratch.Path}/tansu-data" ]
+
 let private acls =
     testCase "the tool creates no ACL that would never match, but deletes one that Kafka's API has created"
     <| fun () ->
@@ -162,4 +176,4 @@ let private lake =
         Expect.equal (List.map modeOf [ "shared/t"; "shared/t/data/a" ]) [ "750"; "640" ] "a lake for a group"
 
 let tests =
-    testList "safe defaults" [ lifecycle; standby; earlierStore; acls; lake ]
+    testList "safe defaults" [ lifecycle; standby; earlierStore; privateTmp; acls; lake ]
