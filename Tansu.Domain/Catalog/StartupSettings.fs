@@ -341,8 +341,15 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
     /// created or changed belongs to the operator.
     member _.RemovedUsers(names: seq<string>) = [|
         for name in set state.Security.Users.Keys - set names do
+            let one = Fingerprints.make "user" name ""
+
+            // On a directory, a user is deleted when it leaves. A command has set one that still exists, although a
+            // full trail may have dropped that record.
+            let hasOutlivedSetting = not isShared && isTrailFull && hasLeft one
+
             if
-                recorded.ContainsKey (Fingerprints.make "user" name "").SettingKey
+                recorded.ContainsKey one.SettingKey
+                && not hasOutlivedSetting
                 && not (recorded.ContainsKey (formattedUser name).SettingKey)
                 && userChanges.TryFind name |> Option.forall List.last
             then

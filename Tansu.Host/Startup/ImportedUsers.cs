@@ -63,6 +63,9 @@ internal sealed class ImportedUsers(BrokerCore broker, Dictionary<string, UserPa
                 continue;
             }
 
+            broker.Log.Warning(
+                "User {User:l} is no longer in Kafka's settings, so it is deleted. To keep it, create it again with "
+                + "`tansu user create`", Names.Printable(name));
             deletions.AddRange(broker.Logins.Users.KeysOf(name)
                 .Select(one => SecurityCommand.NewAlterCredential(name, one.Mechanism.Variant, default)));
         }

@@ -431,6 +431,29 @@ let tests =
                 Expect.equal (settings.RemovedUsers []) (if isRemoved then [| "anna" |] else [||]) name
                 Expect.isEmpty (settings.RemovedUsers [ "anna" ]) name
 
+        testCase "a directory keeps a user that a command has set after it left, even if the trail has lost the command"
+        <| fun () ->
+            let manyUsers state =
+                let keys: ScramCredential = { Salt = [||]; StoredKey = [||]; ServerKey = [||]; Iterations = 4096 }
+
+                let create name =
+                    security (AlterCredential(name, ScramVariant.Sha256, ValueSome keys))
+
+                submit operator (Seq.collect create [ for n in 1 .. Audit.MostOfArea -> $"user-{n}" ]) state
+
+            let state =
+                prepared password
+                |> start password 1
+                |> start password 0
+                |> command password 2
+                |> manyUsers
+
+            let removed isShared =
+                StartupSettings("--flag", isShared, state, state).RemovedUsers []
+
+            Expect.isEmpty (removed false) "a directory"
+            Expect.equal (removed true) [| "anna" |] "a shared store, which only rejects the logins"
+
         testCase "no password is recorded without a secret salt"
         <| fun () ->
             let decision =
