@@ -39,10 +39,12 @@ internal sealed class DescribeLogDirsHandler(ClusterAccess clusterAccess, TopicA
             : request.Topics.Select(topic => (admin.Topics.Find(topic.Topic), topic.Partitions.AsEnumerable()));
         await clusterAccess.Messages.HoldResponseAsync(context, wanted.Select(static one => (1L + one.Partitions.Count()) * MessageBudget.ItemBytes));
         var leaders = new PartitionLeaders(topicAccess, clusterAccess.RolesFor(context));
+        var nodeId = clusterAccess.ListedNodeId(context);
         var topics = new List<DescribeLogDirsResponse.DescribeLogDirsTopic>();
         foreach (var (topic, partitions) in wanted)
         {
-            if (topic is not null && Describe(topic, partitions, leaders, clusterAccess.ListedNodeId(context)) is { Partitions.Length: > 0 } described)
+            if (topic is not null
+                && Describe(topic, partitions, leaders, nodeId) is { Partitions.Length: > 0 } described)
             {
                 topics.Add(described);
             }
