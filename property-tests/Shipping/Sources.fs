@@ -15,10 +15,10 @@ let tests =
         |> testCase "the generated messages are current"
         |> Tier.ci
 
-        // The build runs the analyzers. Naming one rule leaves the others out, but whitespace and imports are checked.
+        // The build runs the analyzers, and the lint checks whitespace. Naming one rule leaves the others out.
         succeeds
-            ".ci/quickly env Configuration=Release dotnet format Tansu.sln --no-restore \
+            ".ci/quickly env Configuration=Release dotnet format style Tansu.sln --no-restore \
              --diagnostics IDE0161 --exclude Tansu.Codec/Generated --exclude **/*.fs --verify-no-changes"
-        |> testCase "dotnet format changes nothing"
+        |> testCase "C# imports are in order"
         |> Tier.release
     ]

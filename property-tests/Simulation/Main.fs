@@ -10,7 +10,7 @@ let tests () = [
     JobQueue.background (Tier.ci Simulation.ClientRuns.PrimaryOutage.tests)
     Tier.ci Simulation.ScaleToZero.tests
     JobQueue.background (Tier.ci Simulation.LeaseRaceTests.tests)
-    JobQueue.background (Tier.ci Simulation.FullQueues.tests)
+    JobQueue.background Simulation.FullQueues.tests
     Tier.ci Simulation.Handovers.tests
     Tier.ci Simulation.RemoteCoordinators.tests
     JobQueue.background (Tier.ci Simulation.Elasticity.tests)

@@ -212,4 +212,5 @@ let tests =
             testCase $"full queues cost bounded memory and few log lines while the store {outage}" (fun () ->
                 Machine.expectSuccess [ "chrt"; "--idle"; "0"; "dotnet"; Machine.runner; command; outage ]
                 |> ignore)
+            |> if outage = "hangs" then Tier.ci else Tier.all
     ]
