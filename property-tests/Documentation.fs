@@ -18,8 +18,18 @@ let private read (path: string) =
 [<Literal>]
 let private ConfigurationPage = "docs/reference/configuration.md"
 
-/// The broker's flags in a table for each group, as `BrokerFlags.fs` describes them.
-let private flagTables () =
+/// The pages that list the broker's flags. Those of groups are many, and rarely set.
+let private flagPages = [
+    let ofGroups, others =
+        Tansu.CommandLine.BrokerFlags.All
+        |> List.partition _.Name.StartsWith("--group-", StringComparison.Ordinal)
+
+    ConfigurationPage, others
+    "docs/reference/group-flags.md", ofGroups
+]
+
+/// Flags in a table for each group, as `BrokerFlags.fs` describes them.
+let private flagTables (all: Tansu.CommandLine.BrokerFlag list) =
     let row (flag: Tansu.CommandLine.BrokerFlag) =
         // Some defaults are descriptions and not values.
         let isValue = not (flag.DefaultText.Contains ' ') || flag.DefaultText.Contains '<'
@@ -34,14 +44,16 @@ let private flagTables () =
         $"| `{flag.Name}` | `{flag.Variable}` | {defaultText} | {purpose} |"
 
     String.concat "\n" [
-        for title, flags in Tansu.CommandLine.BrokerFlags.All |> List.groupBy _.Group do
+        for title, flags in all |> List.groupBy _.Group do
             $"### {title}\n\n| flag | environment | default | purpose |\n|---|---|---|---|"
             yield! List.map row flags
             ""
     ]
 
-/// The page on configuration with the tables of flags written anew between their two marks.
-let private withFlagTables (page: string) =
+/// A page with its tables of flags written anew between their two marks.
+let private withFlagTables (path: string) flags =
+    let page = read path
+
     let first =
         "<!-- Made by `./test write-configuration-page` from BrokerFlags.fs. -->\n\n"
 
@@ -50,13 +62,17 @@ let private withFlagTables (page: string) =
     let finish = page.IndexOf(last, StringComparison.Ordinal)
 
     if start < 0 || finish < start then
-        failtest $"{ConfigurationPage} has lost a mark: {first}{last}"
+        failtest $"{path} has lost a mark: {first}{last}"
 
-    page.Substring(0, start + first.Length) + flagTables () + page.Substring finish
+    page.Substring(0, start + first.Length)
+    + flagTables flags
+    + page.Substring finish
 
-/// Writes the tables of flags in docs/reference/configuration.md anew: `./test write-configuration-page`.
+/// Writes the tables of flags anew: `./test write-configuration-page`.
 let writeConfigurationPage (_: string list) =
-    File.WriteAllText(Path.Combine(Machine.repository, ConfigurationPage), withFlagTables (read ConfigurationPage))
+    for path, flags in flagPages do
+        File.WriteAllText(Path.Combine(Machine.repository, path), withFlagTables path flags)
+
     0
 
 /// The files and folders of the repository, each with a slash in front, without those that builds and tests make.
@@ -257,8 +273,8 @@ let tests =
 
         testCase "docs/reference/configuration.md explains every flag of the broker as the program does"
         <| fun () ->
-            let page = read ConfigurationPage
-            Expect.equal page (withFlagTables page) "if not, run ./test write-configuration-page"
+            for path, flags in flagPages do
+                Expect.equal (read path) (withFlagTables path flags) "if not, run ./test write-configuration-page"
 
         testCase "docs/reference/configuration.md names every environment variable that a store reads"
         <| fun () ->

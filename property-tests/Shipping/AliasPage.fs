@@ -18,7 +18,7 @@ let private code (text: string) = "`" + text.Replace("|", @"\|") + "`"
 
 let private meaningOf (alias: Alias) =
     match alias.Effect with
-    | AliasEffect.Replaces when alias.Means = "" -> "Nothing: the command does that anyway"
+    | AliasEffect.Replaces when alias.Means = "" -> "The default"
     | AliasEffect.Replaces -> code alias.Means
     | AliasEffect.Renames -> $"Each topic becomes {code alias.Means}"
     | AliasEffect.Defaults -> code alias.Means

@@ -469,7 +469,9 @@ let private expectNone (what: string) (missing: string seq) =
 
     if not (Seq.isEmpty missing) then
         let missing = String.Join("\n    ", missing)
-        failtest $"{what} that occur nowhere: write stores in which they do (docs/internals/log.md)\n    {missing}"
+
+        failtest
+            $"{what} that occur nowhere: write stores in which they do (docs/internals/releasing.md)\n    {missing}"
 
 /// The highest format level of a released version.
 let private releasedLevel = 4
