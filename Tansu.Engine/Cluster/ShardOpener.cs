@@ -118,7 +118,6 @@ internal sealed class ShardOpener(
         var runs = new RunReader(reader.Index, _runIndexes, _runBlocks);
         var archive = new ShardArchive(replica, runs, Settings, Clock, options);
         replica.LoadWith(archive);
-        observer.Current = () => replica.Current;
         observer.OnEntryOfOther = events =>
         {
             if (replicaOptions.Peers?.Find(replica.WriterId) is null && events.Any(static one => one.IsBatchAppended))
@@ -180,7 +179,7 @@ internal sealed class ShardOpener(
             replicaOptions.Peers is { } peers ? MergeLinks.HelpersOf(peers, index, options.StoreTimeout) : [];
         observer.Compactor = new Compactor(replica, reader, log, store.Blobs, CleanupOf, compacting, Helpers);
         var deletionBytes = Math.Min(16 * 1024 * 1024, options.StateBytes / 16) / identity.ShardCount;
-        observer.Deletions = new GroupDeletions(observer.Current, NameOf, deletionBytes);
+        observer.Deletions = new GroupDeletions(() => replica.Current, NameOf, deletionBytes);
         return new ClusterShard(index, replica, reader, observer.Groups, observer.Compactor)
         {
             GroupRecords = new GroupRecords(observer.Deletions, index, identity.ShardCount),

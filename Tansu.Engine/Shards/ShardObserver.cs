@@ -16,13 +16,9 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
     /// <summary>Copies of record batches that are being written to the store.</summary>
     private readonly List<KeptRecords> _kept = [];
     private long _lastEntry;
-    private bool _knowsLastBatches;
 
     /// <summary>Remembers idempotent batches; null on a store for one broker, where no leader moves.</summary>
     public RecentBatches? RecentBatches { get; init; }
-
-    /// <summary>Returns the committed state; null until the shard is open.</summary>
-    public Func<Published<ShardState>>? Current { get; set; }
 
     /// <summary>Coordinates the shard's groups; null until the shard is open.</summary>
     public GroupCoordinator? Groups { get; set; }
@@ -63,13 +59,6 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
         }
 
         reader.Note(entryNumber, events);
-        if (!_knowsLastBatches && Current?.Invoke() is { } current)
-        {
-            // The entry may displace batches that only a snapshot has told of.
-            RecentBatches?.Add(current.State, current.TimeMs);
-            _knowsLastBatches = true;
-        }
-
         RecentBatches?.Add(events);
         Compactor?.OnCommitted(entryNumber, events);
     }
@@ -86,9 +75,11 @@ internal sealed class ShardObserver(RecordsReader reader, PartitionWaiters waite
         }
     }
 
+    /// <summary>Later entries displace a producer's last batches, which only the snapshot tells of.</summary>
+    public void OnRestored(object? state, long timeMs) => RecentBatches?.Add((ShardState)state!, timeMs);
+
     public void OnSkipped()
     {
-        _knowsLastBatches = false;
         waiters.WakeAll();
         Deletions?.Learn(events: null);
         Groups?.OnSkipped();

@@ -32,6 +32,13 @@ public interface ICommitObserver<TEvent>
     /// changed.
     /// </summary>
     void OnSkipped();
+
+    /// <summary>Called with the state of each snapshot that is loaded, before any later entry.</summary>
+    /// <param name="state">The log's state.</param>
+    /// <param name="timeMs">The time of the state's last entry, in milliseconds since 1970.</param>
+    void OnRestored(object? state, long timeMs)
+    {
+    }
 }
 
 /// <summary>An observer that does nothing.</summary>

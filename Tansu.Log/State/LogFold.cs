@@ -327,8 +327,11 @@ internal sealed class LogFold<TState, TCommand, TEvent, TReply>
         }
     }
 
-    private void Restore(Published<TState> snapshot) =>
+    private void Restore(Published<TState> snapshot)
+    {
+        _observer.OnRestored(snapshot.State, snapshot.TimeMs);
         SetCurrent(snapshot with { Size = Decider.SizeOf(snapshot.State) });
+    }
 
     private void SetCurrent(Published<TState> published)
     {

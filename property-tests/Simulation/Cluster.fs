@@ -277,6 +277,7 @@ type internal SimulatedTuning(world: World, onCommitted: int -> int64 -> IReadOn
 
             member _.OnPublished(events, isOwn) = inner.OnPublished(events, isOwn)
             member _.OnSkipped() = inner.OnSkipped()
+            member _.OnRestored(state, timeMs) = inner.OnRestored(state, timeMs)
     }
 
 /// Broker through its crashes and restarts.

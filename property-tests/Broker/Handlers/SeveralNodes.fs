@@ -932,7 +932,11 @@ let private newLeaders =
                     let! error = send late 1L sequence "later"B
                     Expect.equal error ErrorCode.None "a later batch"
 
-                do! expectErrors (fun _ -> send late 1L 0) [ 0L, "first"B, stored; 0L, "fresh"B, unknown ]
+                // A broker that starts now reads the later batches while it opens the log.
+                let! later = join space time 9004
+
+                for desk in [ late; later ] do
+                    do! expectErrors (fun _ -> send desk 1L 0) [ 0L, "first"B, stored; 0L, "fresh"B, unknown ]
             })
 
         testCaseTask "an old batch gets Kafka's error from a lone node" (fun () ->
