@@ -31,6 +31,9 @@ internal sealed class KeyPartitioner(KafkaClient client, string topic, int parti
     /// <summary>Runs the check, so that the console can account for its memory and reword its rejection.</summary>
     public Func<Func<Task>, Task> RunCheck { get; init; } = static check => check();
 
+    /// <summary>Runs a fetch, whose response is not kept, so that the console's limit applies to each alone.</summary>
+    public Func<Func<Task<long>>, Task<long>> RunFetch { get; init; } = static fetch => fetch();
+
     /// <summary>A remark if the user may not read the topic, so that the hash is unchecked; otherwise null.</summary>
     public string? Note { get; private set; }
 
@@ -89,7 +92,7 @@ internal sealed class KeyPartitioner(KafkaClient client, string topic, int parti
             .ToDictionary(static one => one.Partition, one => Math.Max(starts[one], ends[one] - NewestOffsets));
         for (var bytes = 0L; unread.Count > 0 && bytes < (_fits.Count < EnoughKeys ? MaxSampleBytes : FetchBytes / 2);)
         {
-            bytes += await client.RetryAsync(again => FetchAsync(unread, again), token);
+            bytes += await RunFetch(() => client.RetryAsync(again => FetchAsync(unread, again), token));
         }
     }
 

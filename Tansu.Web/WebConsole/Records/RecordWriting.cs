@@ -141,7 +141,12 @@ internal sealed class RecordWriting(
 
     private KeyPartitioner PartitionerOf(string topic, int count) => request.Parameter("partitioner") is { } name
         ? new(_client, topic, count, KeyHash.Named(name), checks: false)
-        : new(_client, topic, count, KeyHash.Java, checks: true) { MaxBatchBytes = maxBytes, RunCheck = CheckAsync };
+        : new(_client, topic, count, KeyHash.Java, checks: true)
+        {
+            MaxBatchBytes = maxBytes,
+            RunCheck = CheckAsync,
+            RunFetch = connection.RunApartAsync,
+        };
 
     private async Task CheckAsync(Func<Task> check)
     {

@@ -399,6 +399,22 @@ let private limits = [
         Expect.isTrue (column "groups" "group" first @ column "groups" "group" rest = groups) "two pages"
         Expect.isNull rest["next"] "the last page"
 
+    testCase "a small broker samples the keys of large records before it writes one"
+    <| fun () ->
+        use broker = new FlaggedBroker([ "--memory-limit"; "256MiB" ])
+        let api = Api(broker, []).WithToken()
+        api.Must("POST", "topics?topic=t&partitions=3") |> ignore
+        let lines = [ for key in 1..60 -> $"k{key}:{String('x', 60_000)}\n" ]
+
+        let produce =
+            $"-P -b {broker.Process.Bootstrap} -t t -K : -X partitioner=murmur2_random -X linger.ms=1000"
+
+        (shell "kcat" (List.ofArray (produce.Split ' ')) (String.concat "" lines)).Wait()
+
+        api.Must("POST", "records?topic=t", """{"key":"k1","value":"v"}""") |> ignore
+        let ends = api.Get "offsets?topic=t" |> column "partitions" "latest"
+        Expect.equal (List.sumBy int ends) 61 "records"
+
     testCase "wrong logins wait for their answer, while the right one and health checks are served"
     <| fun () ->
         let flags = [ "--listener-url"; "sasl+tcp://127.0.0.1:0" ]
