@@ -44,4 +44,12 @@ internal sealed class ProducerBatch(CompressionCodec codec)
 
     /// <summary>The bytes of the batch, once it is sealed.</summary>
     public ReadOnlyMemory<byte> Sealed { get; set; }
+
+    /// <summary>Empties the batch for other records, and keeps its memory.</summary>
+    public void Reset()
+    {
+        Writer.Reset();
+        Lines.Clear();
+        (IsInDoubt, Result) = (false, null);
+    }
 }

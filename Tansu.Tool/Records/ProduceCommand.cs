@@ -400,9 +400,7 @@ internal sealed class ProduceCommand(KafkaClient client, ProduceTask task, Strea
             _report.GiveUp(batch);
         }
 
-        batch.IsInDoubt = false;
-        batch.Lines.Clear();
-        batch.Writer.Reset();
+        batch.Reset();
         _free.Enqueue(batch);
     }
 }

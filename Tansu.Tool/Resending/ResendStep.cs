@@ -83,11 +83,9 @@ internal sealed class ResendStep(
     {
         RecordCopy[] taken = [.. sendable.Take(_limits.GetValueOrDefault(sendable.Key, int.MaxValue))];
         var batch = spare.TryPop(out var used) && used.Writer.Codec == taken[0].Codec ? used : new(taken[0].Codec);
-        batch.Writer.Reset();
+        batch.Reset();
         batch.Partition = sendable.Key.Partition;
         batch.IsLost = true;
-        batch.IsInDoubt = false;
-        batch.Result = null;
         var nowMs = clock.GetUtcNow().ToUnixTimeMilliseconds();
         foreach (var record in taken)
         {
