@@ -4,6 +4,7 @@
 No registry is used. All base images derive from a Debian root with this machine's SDK, CA bundle and apt settings.
 """
 
+import hashlib
 import os
 import re
 import shutil
@@ -20,6 +21,7 @@ MAX_BUILD_BYTES = 3_500_000_000
 BASE_IMAGE = "localhost/base"
 CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 APT_SETTINGS = "/etc/apt/apt.conf.d/99machine"
+LAST_BUILD = REPOSITORY / "artifacts/images/last-build.txt"
 
 # A build ignores the setting with which containers.sh disables cgroups.
 BUILD = ["podman", "--runtime-flag=cgroup-manager=disabled", "build", "--network=host", "--pull=never"]
@@ -63,7 +65,18 @@ def resident_bytes() -> Counter[str]:
     return programs
 
 
-def build_tansu() -> None:
+def digest_of_inputs() -> str:
+    """Hashes the files that .dockerignore admits, the recipe, this script and the base image."""
+    admitted = re.findall(r"(?m)^!(.+)", (REPOSITORY / ".dockerignore").read_text())
+    listing = ["git", "-C", str(REPOSITORY), "ls-files", "--cached", "--others", "--exclude-standard", "--"]
+    digest = hashlib.sha256(run("podman", "image", "inspect", "--format={{.Id}}", BASE_IMAGE).encode())
+    for name in sorted(run(*listing, *admitted, "Dockerfile", ".dockerignore", __file__).splitlines()):
+        digest.update(name.encode() + hashlib.sha256((REPOSITORY / name).read_bytes()).digest())
+    return digest.hexdigest()
+
+
+def build_tansu() -> str:
+    """Returns a line about the build's peak memory."""
     sdk_image = re.findall(r"(?m)^FROM (\S+)", (REPOSITORY / "Dockerfile").read_text())[0]
     run("podman", "tag", BASE_IMAGE, sdk_image)
     command = [*BUILD, "--layers=false", f"--tag={IMAGE}", "."]
@@ -80,8 +93,19 @@ def build_tansu() -> None:
     assert build.returncode == 0, "the build failed"
     assert "ilc" in seen, f"the measurement missed the native compiler, and saw only {seen}"
     largest = ", ".join(f"{name} {size / 1e9:.2f}" for name, size in peak.most_common(3))
-    print(f"peak memory of the build: {peak.total() / 1e9:.2f} GB ({largest})")
-    assert peak.total() < MAX_BUILD_BYTES, f"the build needs more than {MAX_BUILD_BYTES / 1e9} GB"
+    report = f"peak memory of the build: {peak.total() / 1e9:.2f} GB ({largest})"
+    assert peak.total() < MAX_BUILD_BYTES, f"{report}, which is more than {MAX_BUILD_BYTES / 1e9} GB"
+    return report
+
+
+def build_if_changed() -> None:
+    """Keeps the last image if it has the same inputs, and its build has passed."""
+    inputs = digest_of_inputs()
+    last = LAST_BUILD.read_text().splitlines() if LAST_BUILD.exists() else []
+    if last[:1] != [inputs] or not succeeds("podman", "image", "exists", IMAGE):
+        LAST_BUILD.unlink(missing_ok=True)
+        LAST_BUILD.write_text(f"{inputs}\n{build_tansu()}\n")
+    print(LAST_BUILD.read_text().splitlines()[1])
 
 
 def build_stand_ins() -> None:
@@ -99,4 +123,4 @@ if __name__ == "__main__":
     if not succeeds("podman", "image", "exists", BASE_IMAGE):
         import_base()
     build_stand_ins()
-    build_tansu()
+    build_if_changed()
