@@ -433,20 +433,21 @@ let tests =
 
         testCase "a directory keeps a user that a command has set after it left, even if the trail has lost the command"
         <| fun () ->
-            let manyUsers state =
-                let keys: ScramCredential = { Salt = [||]; StoredKey = [||]; ServerKey = [||]; Iterations = 4096 }
+            let setOtherPasswords key state =
+                let keys: ScramCredential = { Salt = [||]; StoredKey = key; ServerKey = [||]; Iterations = 4096 }
 
-                let create name =
+                let set name =
                     security (AlterCredential(name, ScramVariant.Sha256, ValueSome keys))
 
-                submit operator (Seq.collect create [ for n in 1 .. Audit.MostOfArea -> $"user-{n}" ]) state
+                submit operator (Seq.collect set [ for n in 1 .. Audit.MostOfArea -> $"user-{n}" ]) state
 
             let state =
                 prepared password
+                |> setOtherPasswords "old"B
                 |> start password 1
                 |> start password 0
                 |> command password 2
-                |> manyUsers
+                |> setOtherPasswords "new"B
 
             let removed isShared =
                 StartupSettings("--flag", isShared, state, state).RemovedUsers []
