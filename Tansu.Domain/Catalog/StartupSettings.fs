@@ -341,20 +341,18 @@ type StartupSettings(flag: string, isShared: bool, first: CatalogState, state: C
     /// created or changed belongs to the operator.
     member _.RemovedUsers(names: seq<string>) = [|
         for name in set state.Security.Users.Keys - set names do
-            let one = Fingerprints.make "user" name ""
-
-            // On a directory, a user is deleted when it leaves. A command has set one that still exists, although a
-            // full trail may have dropped that record.
-            let hasOutlivedSetting = not isShared && isTrailFull && hasLeft one
-
             if
-                recorded.ContainsKey one.SettingKey
-                && not hasOutlivedSetting
+                recorded.ContainsKey (Fingerprints.make "user" name "").SettingKey
                 && not (recorded.ContainsKey (formattedUser name).SettingKey)
                 && userChanges.TryFind name |> Option.forall List.last
             then
                 name
     |]
+
+    /// Whether a removed user is deleted, instead of only rejected. In a rollout, a broker's settings may be outdated.
+    /// And a command may have kept a user that left earlier, if a full trail has dropped that record.
+    member _.DeletesUser(name: string) =
+        not isShared && not (isTrailFull && hasLeft (Fingerprints.make "user" name ""))
 
     /// The defaults for topic configs that are not among `names`, and still have the value of the last start.
     member _.RemovedDefaults(names: seq<string>) = [|

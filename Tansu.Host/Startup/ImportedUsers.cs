@@ -49,13 +49,12 @@ internal sealed class ImportedUsers(BrokerCore broker, Dictionary<string, UserPa
             : [];
     }
 
-    /// <summary>In a rollout, this broker's settings may be outdated, so a shared store keeps the users.</summary>
     private List<SecurityCommand> Deletions()
     {
         var deletions = new List<SecurityCommand>();
         foreach (var name in Removed)
         {
-            if (broker.IsStoreShared)
+            if (!changes.Settings.DeletesUser(name))
             {
                 broker.Log.Warning(
                     "User {User:l} is no longer in Kafka's settings, so this broker rejects its logins. Delete it with "

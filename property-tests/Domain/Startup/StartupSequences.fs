@@ -431,7 +431,7 @@ let tests =
                 Expect.equal (settings.RemovedUsers []) (if isRemoved then [| "anna" |] else [||]) name
                 Expect.isEmpty (settings.RemovedUsers [ "anna" ]) name
 
-        testCase "a directory keeps a user that a command has set after it left, even if the trail has lost the command"
+        testCase "a removed user is only rejected if the store is shared, or the trail may have lost its command"
         <| fun () ->
             let setOtherPasswords key state =
                 let keys: ScramCredential = { Salt = [||]; StoredKey = key; ServerKey = [||]; Iterations = 4096 }
@@ -441,19 +441,17 @@ let tests =
 
                 submit operator (Seq.collect set [ for n in 1 .. Audit.MostOfArea -> $"user-{n}" ]) state
 
-            let state =
-                prepared password
-                |> setOtherPasswords "old"B
-                |> start password 1
-                |> start password 0
-                |> command password 2
-                |> setOtherPasswords "new"B
+            let imported = prepared password |> setOtherPasswords "old"B |> start password 1
+            let kept = imported |> start password 0 |> command password 2
 
-            let removed isShared =
-                StartupSettings("--flag", isShared, state, state).RemovedUsers []
-
-            Expect.isEmpty (removed false) "a directory"
-            Expect.equal (removed true) [| "anna" |] "a shared store, which only rejects the logins"
+            for name, isShared, state, isDeleted in
+                [
+                    "leaving now", false, imported, true
+                    "on a shared store", true, imported, false
+                    "kept by a lost command", false, setOtherPasswords "new"B kept, false
+                ] do
+                let settings = StartupSettings("--flag", isShared, state, state)
+                Expect.equal (settings.RemovedUsers [], settings.DeletesUser "anna") ([| "anna" |], isDeleted) name
 
         testCase "no password is recorded without a secret salt"
         <| fun () ->
