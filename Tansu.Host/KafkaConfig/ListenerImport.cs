@@ -100,9 +100,13 @@ internal static class ListenerImport
         return (host ?? port, fits && (toldHost ?? toldPort) is { } told ? new(told.Name, told.Key, address) : null);
     }
 
-    /// <summary>Java binds a wildcard on both families. An address that is only advertised may stay local.</summary>
+    /// <summary>
+    /// Java binds a wildcard on both families, and localhost only on IPv4. An address that is only advertised may stay
+    /// local.
+    /// </summary>
     private static string Bound(Address address, Address? advertised) =>
-        !address.IsWildcard ? address.Host
+        Endpoint.NamesLoopback(address.Host) ? $"{IPAddress.Loopback}"
+        : !address.IsWildcard ? address.Host
         : Endpoint.HostToBind(advertised?.Host ?? "") is var host && host != Endpoint.AllAddresses ? host
         : AllAddresses;
 

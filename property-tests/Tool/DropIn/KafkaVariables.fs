@@ -171,6 +171,9 @@ let tests =
                     :: kafka "ADVERTISED_LISTENERS=PLAINTEXT://localhost:1",
                     "PLAINTEXT=tcp://[::]:1",
                     "PLAINTEXT=tcp://localhost:1"
+                    kafka "LISTENERS=PLAINTEXT://localhost:1",
+                    "PLAINTEXT=tcp://127.0.0.1:1",
+                    "PLAINTEXT=tcp://localhost:1"
                     kafka "LISTENERS=plaintext://[::1]:1", "PLAINTEXT=tcp://[::1]:1", "PLAINTEXT=tcp://[::1]:1"
                 ] do
                 let found = (import given).Variables
