@@ -1,21 +1,16 @@
 using System.Buffers;
 using System.Runtime.InteropServices;
 using Tansu.Codec;
+using Tansu.Codec.Platform;
 
 namespace Tansu.Lake.Tables;
 
 /// <summary>A file in memory before its upload. It grows in small pieces, so nothing is copied.</summary>
-internal sealed class FileBuffer : Stream
+internal sealed class FileBuffer : WriteOnlyStream
 {
     private readonly List<ReadOnlyMemory<byte>> _pieces = [];
     private Memory<byte> _room;
     private long _length;
-
-    public override bool CanRead => false;
-
-    public override bool CanSeek => false;
-
-    public override bool CanWrite => true;
 
     public override long Length => _length;
 
@@ -38,16 +33,4 @@ internal sealed class FileBuffer : Stream
             (_room, _length) = (_room[count..], _length + count);
         }
     }
-
-    public override void Write(byte[] buffer, int offset, int count) => Write(buffer.AsSpan(offset, count));
-
-    public override void Flush()
-    {
-    }
-
-    public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
-
-    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-
-    public override void SetLength(long value) => throw new NotSupportedException();
 }
