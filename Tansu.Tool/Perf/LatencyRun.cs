@@ -106,7 +106,7 @@ internal sealed class LatencyRun(KafkaClient client, PerfTask task)
         var received = _received = New();
         Interlocked.Exchange(ref _waitedFor, index);
         batch.Partition = Partition;
-        batch.Writer.Reset();
+        batch.Reset();
         batch.Writer.Append(client.Options.TimeProvider.GetUtcNow().ToUnixTimeMilliseconds(), KeyOf(index), new byte[task.RecordSize], []);
         var startedAt = Stopwatch.GetTimestamp();
         await producer.SendAsync(batch, cancellationToken);

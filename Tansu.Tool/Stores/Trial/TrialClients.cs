@@ -104,7 +104,7 @@ internal sealed class TrialClients(IReadOnlyList<BrokerAddress> brokers, RecordC
     {
         var values = RandomNumberGenerator.GetBytes(records * RecordBytes);
         var nowMs = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
-        batch.Writer.Reset();
+        batch.Reset();
         for (var index = 0; index < records; index++)
         {
             batch.Writer.Append(nowMs, null, values.AsMemory(index * RecordBytes, RecordBytes), []);
