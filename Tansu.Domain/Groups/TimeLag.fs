@@ -250,11 +250,20 @@ module TimeLag =
             (leastMs <= DelayedAboveMs || sight.NowMs - position.SinceMs < AbandonedAfterMs)
             && leastMs + 5000L < mostMs * 4L / 5L
 
+        // A group that has moved is dated by its own offset, which may be a marker that is older than its first record.
+        let mayBeTooHigh () =
+            let arrivalOf offset = estimateAt offset sight position
+
+            position.HasMoved
+            && position.First.IsUnknown
+            && arrivalOf position.Next + 5000L < arrivalOf (pastSkipped position.Next sight)
+
         waitedMs >= SearchAfterMs
         && couldChange sight position
         && (position.First.IsFound
             || (hasMembers && isThorough)
             || mayHaveNoRecord isThorough sight position
+            || mayBeTooHigh ()
             || isImprecise ())
 
     /// Whether a position may yet prove to be delayed or stalled, because its record arrived before the broker looked.

@@ -337,6 +337,9 @@ let private stories = [
     @ List.replicate 12 (Transact(true, 0))
     @ [ Wait 30; Become(Stuck false); Transact(true, 0); Wait 130 ]
 
+    "a marker does not age the records after it",
+    [ Become(Healthy 60); Wait 49; Transact(true, 0); Wait 6; Burst; Wait 55 ]
+
     "an aborted transaction is no lag", [ Become(Healthy 5); Transact(true, 0); Transact(false, 0); Wait 130 ]
     "a long transaction is no stall", [ Become(Healthy 60); Wait 130; Transact(true, 120); Wait 130 ]
     "old timestamps and rare commits are no stall", [ Become(Healthy 60); Wait 130; Write 20; Maintain; Wait 130 ]
