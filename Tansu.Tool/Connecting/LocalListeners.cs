@@ -45,9 +45,12 @@ internal static class LocalListeners
 
     private static string AddressOf(string url) => url.Split("://")[^1];
 
+    /// <summary>Kafka's localhost is bound as 127.0.0.1, but its certificate has the name.</summary>
     private static string UrlOf(Listener listener) =>
         $"{Listener.SchemeOf(listener.Protocol)}://"
-        + (listener.Address.Host is "::" or "0.0.0.0" ? $"localhost:{listener.Address.Port}" : listener.Address.Text);
+        + ((listener.Address.Host, listener.Advertised?.Host) is ("::" or "0.0.0.0", _) or ("127.0.0.1", "localhost")
+            ? $"localhost:{listener.Address.Port}"
+            : listener.Address.Text);
 
     private static string[] Ask() =>
         ContainerSocket.Ask(Purpose, out _)?.Split(',', StringSplitOptions.RemoveEmptyEntries) ?? [];
