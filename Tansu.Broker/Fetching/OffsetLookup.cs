@@ -157,7 +157,7 @@ internal sealed class OffsetLookup(LookupBudget budget, ClusterShard shard, Part
         }
         catch (RecordFormatException) when (record.Outcome == DecompressionOutcome.TooLarge)
         {
-            // Most batches are accepted unread. A consumer that starts at the beginning of this one misses no record.
+            // Releases up to 0.10.0 stored such batches. A consumer that starts at the first offset misses no record.
             return new FoundOffset(Math.Max(record.Header.BaseOffset, fromOffset), record.Header.MaxTimestamp);
         }
 

@@ -367,10 +367,33 @@ let private zerosFrame (topic: string) (nowMs: int64) (codec: Records.Compressio
 
     RawClients.batchFrame topic 0 (builder.Build())
 
+let private produceFrame (broker: RealBroker) (expected: Tansu.Codec.ErrorCode) (frame: byte array) =
+    task {
+        use client = new RawClients.RawClient(broker.Bootstrap)
+        do! client.Send frame
+        let! response = client.Receive<Messages.ProduceResponse> RawClients.produceVersion
+        Expect.equal (int response.Responses[0].PartitionResponses[0].ErrorCode) (int expected) "the error code"
+    }
+
+/// Has 0.10.0 store a batch, since that is the last release that accepts one without decompressing it.
+let private storeUnvalidated (scratch: Scratch) (topic: string) (frame: byte array) =
+    task {
+        Machine.need "released-a04513b4"
+        let command = [ "dotnet"; $"{Machine.repository}/artifacts/released/a04513b4/tansu.dll" ]
+        let flags = [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; scratch.Store ]
+        use broker = RealBroker.Start(scratch.Path, flags, command = command)
+        do! createTopic broker topic []
+        do! produceFrame broker Tansu.Codec.ErrorCode.None frame
+        broker.Terminate() |> ignore
+    }
+
 let highlyCompressed =
     testCaseTask "batches that decompress to 100 MB are checked, searched and compacted in 256 MiB" (fun () ->
         task {
             use scratch = new Scratch()
+            let nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - 1000L
+            let tooLarge = zerosFrame "searched" nowMs (Records.CompressionCodec.Zstd, 140)
+            do! storeUnvalidated scratch "searched" tooLarge
             use broker = startEagerWith [ "--memory-limit"; "256MiB" ] scratch
 
             do!
@@ -380,17 +403,6 @@ let highlyCompressed =
                     "min.cleanable.dirty.ratio", "0"
                 ]
 
-            do! createTopic broker "searched" []
-            let nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - 1000L
-
-            let produce (frame: byte array) =
-                task {
-                    use client = new RawClients.RawClient(broker.Bootstrap)
-                    do! client.Send frame
-                    let! response = client.Receive<Messages.ProduceResponse> RawClients.produceVersion
-                    Expect.equal (int response.Responses[0].PartitionResponses[0].ErrorCode) 0 "acknowledged"
-                }
-
             let frames =
                 List.map (zerosFrame "zeros" nowMs) [
                     Records.CompressionCodec.Gzip, 100
@@ -399,8 +411,10 @@ let highlyCompressed =
                     Records.CompressionCodec.Snappy, 20
                 ]
 
-            let! _ = Task.WhenAll(List.map produce (frames @ frames))
-            do! produce (zerosFrame "searched" nowMs (Records.CompressionCodec.Zstd, 140))
+            let! _ =
+                Task.WhenAll(List.map (produceFrame broker Tansu.Codec.ErrorCode.None) (frames @ frames))
+
+            do! produceFrame broker Tansu.Codec.ErrorCode.MessageTooLarge tooLarge
             use consumer = consumerOf broker
 
             let offsetAt (laterMs: int64) =
