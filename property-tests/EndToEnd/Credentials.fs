@@ -155,6 +155,8 @@ let private surroundings (scratch: Scratch) (issuer: Issuer) (store: S3Mock) = [
     "AWS_ENDPOINT_URL_SSO", issuer.Address
     "AWS_ENDPOINT_URL_SSO_OIDC", issuer.Address
     "AWS_EC2_METADATA_SERVICE_ENDPOINT", issuer.Address
+    // The machine may set this, which would disable the mock too.
+    "AWS_EC2_METADATA_DISABLED", ""
     "AWS_REGION", "eu-west-1"
 ]
 
