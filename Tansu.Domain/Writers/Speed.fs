@@ -18,6 +18,8 @@ type Speed = {
     WriteBytesPerSecond: float
     /// The count of writes for clients that were slow to send. It grows while producers saturate the line.
     SlowWrites: int64
+    /// The end of the last such write.
+    SlowWriteAt: float
     /// The duration and the end of the last large write for clients that took long, for either reason.
     LongWrite: float
     LongWriteAt: float
@@ -49,6 +51,10 @@ module Speed =
     [<Literal>]
     let private SlowSeconds = 0.25
 
+    /// A write tells about the line for this long.
+    [<Literal>]
+    let private RecentSeconds = 15.0
+
     let unknown = {
         RoundTrip = 0.0
         BytesPerSecond = 2.0 * MinBytesPerSecond
@@ -56,6 +62,7 @@ module Speed =
         RecentBytes = 0.0
         WriteBytesPerSecond = infinity
         SlowWrites = 0L
+        SlowWriteAt = -infinity
         LongWrite = 0.0
         LongWriteAt = -infinity
         LastWrite = infinity
@@ -142,6 +149,7 @@ module Speed =
                         else
                             max rate speed.WriteBytesPerSecond
                     SlowWrites = speed.SlowWrites + (if isLimited then 1L else 0L)
+                    SlowWriteAt = if isLimited then now else speed.SlowWriteAt
                     LongWrite = if took >= SlowSeconds then took else speed.LongWrite
                     LongWriteAt = if took >= SlowSeconds then now else speed.LongWriteAt
             }
@@ -155,7 +163,7 @@ module Speed =
     /// The time of a large write, if one has lately taken long; otherwise zero.
     let recentLongWrite (now: float) (speed: Speed) =
         TimeSpan.FromSeconds(
-            if now - speed.LongWriteAt < 15.0 then
+            if now - speed.LongWriteAt < RecentSeconds then
                 speed.LongWrite
             else
                 0.0
@@ -180,3 +188,7 @@ module Speed =
     let isLate (entryBytes: int) (speed: Speed) =
         speed.RoundTrip >= 0.1
         && speed.RoundTrip > float entryBytes / speed.WriteBytesPerSecond
+
+    /// Whether the round trip may be a queue of large writes. One broker cannot tell that from a late store.
+    let mayBeQueued (speed: Speed) =
+        speed.SlowWriteAt > speed.LongWriteAt - RecentSeconds

@@ -72,13 +72,20 @@ public sealed class ProduceWindow
     }
 
     /// <summary>Says why requests find no room, and what the operator can do.</summary>
-    public string DescribeOverload() =>
-        _options.Speed() is var speed && SpeedModule.isLate(_options.InlinePayloadBytes, speed)
-            ? $"The store has a write latency of {speed.RoundTrip * 1000:F0} ms, which limits the produce rate, or it "
-                + "is not responding. Check `tansu cluster` for an outage. Otherwise check the store's load and "
-                + "distance, enable compression, or add shards."
-            : "The produce rate exceeds the available bandwidth to storage, or the store is not responding. Check "
-                + "`tansu cluster` for an outage. Otherwise reduce the rate, enable compression, or add bandwidth.";
+    public string DescribeOverload() => _options.Speed() switch
+    {
+        var speed when !SpeedModule.isLate(_options.InlinePayloadBytes, speed) =>
+            "The produce rate exceeds the available bandwidth to storage, or the store is not responding. Check "
+            + "`tansu cluster` for an outage. Otherwise reduce the rate, enable compression, or add bandwidth.",
+        var speed when SpeedModule.mayBeQueued(speed) =>
+            $"Small writes to the store take {speed.RoundTrip * 1000:F0} ms, and large ones much longer, or it is not "
+            + "responding. Check `tansu cluster` for an outage. Otherwise check the store's load and distance, and "
+            + "whether the connection to it is saturated.",
+        var speed =>
+            $"The store has a write latency of {speed.RoundTrip * 1000:F0} ms, which limits the produce rate, or it "
+            + "is not responding. Check `tansu cluster` for an outage. Otherwise check the store's load and "
+            + "distance, enable compression, or add shards.",
+    };
 
     /// <summary>Requests room for a produce request; null if the request needs none.</summary>
     /// <param name="bytes">The request's length.</param>

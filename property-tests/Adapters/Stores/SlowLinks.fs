@@ -122,6 +122,23 @@ let private databaseWindows = [
         Expect.stringContains (window.DescribeOverload()) "write latency of 300 ms" "the cause"
     }
 
+    test "a round trip that grows while large writes are slow to send is not called the store's latency" {
+        let describe (writes: (float * int64 * float) list) =
+            let write speed (now, bytes, took) =
+                Speed.afterWrite now bytes took true speed
+
+            let speed = List.fold write Speed.unknown writes
+
+            let options =
+                ReplicaOptions(EntryBacklog = TimeSpan.FromSeconds 2.0, Speed = fun () -> speed)
+
+            (ProduceWindow.For options).DescribeOverload()
+
+        let queued = [ 0.0, 1L, 1.2; 2.0, 8_000_000L, 2.0; 4.0, 1L, 1.9 ]
+        Expect.stringContains (describe queued) "take 1900 ms, and large ones much longer" "both may be the cause"
+        Expect.stringContains (describe (queued @ [ 20.0, 8_000_000L, 1.9 ])) "write latency of 1900 ms" "later"
+    }
+
     test "small requests pass the full window of an object store, but not without limit" {
         let window =
             ProduceWindow.For(ReplicaOptions(DataObjectBytes = 1, TimeProvider = ManualTime()))
