@@ -73,6 +73,36 @@ let private rejected = [
     kafka "LISTENERS=SSL://:1", "needs a certificate"
 ]
 
+let private placesTheStore () =
+    use scratch = new Scratch()
+
+    // A store in the working directory would win, and `./tansu` leaves one in the repository.
+    let before = Environment.CurrentDirectory
+    Environment.CurrentDirectory <- scratch.Path
+
+    use _ = {
+        new IDisposable with
+            member _.Dispose() = Environment.CurrentDirectory <- before
+    }
+
+    let storeOf (given: string) =
+        (import (kafka given)).Variables.TryGetValue "STORAGE_ENGINE" |> snd
+
+    let expectRejected (reason: string) given =
+        Expect.throwsC (fun () -> storeOf given |> ignore) (_.Message >> has [ reason; "set STORAGE_ENGINE" ])
+
+    let both = $"LOG_DIRS={scratch.Path}/a,{scratch.Path}/b/"
+    Expect.equal (storeOf both) $"file://{scratch.Path}/a/tansu-data" "a new store"
+    Expect.equal (storeOf $"LOG_DIR={scratch.Path}/b") $"file://{scratch.Path}/b/tansu-data" "log.dir"
+    IO.Directory.CreateDirectory $"{scratch.Path}/a/tansu-data" |> ignore
+    IO.Directory.CreateDirectory $"{scratch.Path}/b/tansu-data" |> ignore
+    save scratch "b/tansu-data/cluster" "" |> ignore
+    Expect.equal (storeOf both) $"file://{scratch.Path}/b/tansu-data" "an existing store"
+    save scratch "a/tansu-data/cluster" "" |> ignore
+    expectRejected "both" both
+    save scratch "meta.properties" "" |> ignore
+    expectRejected "Kafka's own files" $"LOG_DIRS={scratch.Path}"
+
 let tests =
     testList "settings of other brokers" [
         testCase "by default there is one warning with the equivalents, and no effect"
@@ -115,27 +145,8 @@ let tests =
 
             Expect.isEmpty (KafkaImport(Map(kafka ofApplications)).Variables) "the settings of applications"
 
-        testCase "the store is in log.dirs, unless that is a sample value or has Kafka's own files"
-        <| fun () ->
-            use scratch = new Scratch()
-
-            let storeOf (given: string) =
-                (import (kafka given)).Variables.TryGetValue "STORAGE_ENGINE" |> snd
-
-            let expectRejected (reason: string) given =
-                Expect.throwsC (fun () -> storeOf given |> ignore) (_.Message >> has [ reason; "set STORAGE_ENGINE" ])
-
-            let both = $"LOG_DIRS={scratch.Path}/a,{scratch.Path}/b/"
-            Expect.equal (storeOf both) $"file://{scratch.Path}/a/tansu-data" "a new store"
-            Expect.equal (storeOf $"LOG_DIR={scratch.Path}/b") $"file://{scratch.Path}/b/tansu-data" "log.dir"
-            IO.Directory.CreateDirectory $"{scratch.Path}/a/tansu-data" |> ignore
-            IO.Directory.CreateDirectory $"{scratch.Path}/b/tansu-data" |> ignore
-            save scratch "b/tansu-data/cluster" "" |> ignore
-            Expect.equal (storeOf both) $"file://{scratch.Path}/b/tansu-data" "an existing store"
-            save scratch "a/tansu-data/cluster" "" |> ignore
-            expectRejected "both" both
-            save scratch "meta.properties" "" |> ignore
-            expectRejected "Kafka's own files" $"LOG_DIRS={scratch.Path}"
+        testCase "the store is in log.dirs, unless that is a sample value or has Kafka's own files" placesTheStore
+        |> testSequenced
 
         testCase "variables of Kubernetes and of clients cause no warning"
         <| fun () ->
