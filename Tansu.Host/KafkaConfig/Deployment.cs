@@ -21,7 +21,7 @@ internal static class Deployment
     /// <summary>Checks the node's role in its cluster.</summary>
     /// <returns>The directory that the image has chosen for the store; otherwise null.</returns>
     /// <exception cref="KafkaConfigException">The node is a controller, or one of several without a store.</exception>
-    public static string? Check(KafkaSettings settings, bool isImage)
+    public static string? Check(KafkaSettings settings, bool isImage, string workingDirectory)
     {
         var roles = settings.Peek("process.roles");
         if (roles is { Items: ["controller"] })
@@ -42,14 +42,15 @@ internal static class Deployment
 
         var directory = isImage ? StorePlacement.InImage(settings) : null;
         RequireSingleBroker(settings, roles, directory);
-        if ((directory ?? StorePlacement.OutsideImage(settings)) is { } place)
+        if ((directory ?? StorePlacement.OutsideImage(settings, workingDirectory)) is { } place)
         {
             settings.Variables[BrokerFlags.StorageEngine.Variable] = LocalPaths.ToStoreUrl(place);
             return directory;
         }
 
+        var store = Path.GetFullPath(Path.Combine(workingDirectory, "tansu-data"));
         settings.Warnings.Add(
-            $"Data is stored in {Path.GetFullPath("tansu-data")}, not in Kafka's log.dirs. "
+            $"Data is stored in {store}, not in Kafka's log.dirs. "
             + "To keep it when the container is replaced, put it on a volume or set STORAGE_ENGINE");
         return null;
     }

@@ -24,8 +24,9 @@ internal sealed class KafkaImport
     /// <summary>Translates the settings among a broker's variables.</summary>
     /// <param name="given">The variables.</param>
     /// <param name="isImage">Whether the broker stands in for Kafka in its container image.</param>
+    /// <param name="workingDirectory">The directory that has the store by default.</param>
     /// <exception cref="KafkaConfigException">A setting is invalid, or is critical and has no equivalent.</exception>
-    public KafkaImport(IReadOnlyDictionary<string, string> given, bool isImage = false)
+    public KafkaImport(IReadOnlyDictionary<string, string> given, bool isImage = false, string workingDirectory = ".")
     {
         _settings = new(given);
         if (_settings.Own(BrokerFlags.KafkaConfig)?.Trim() is not { } source)
@@ -50,7 +51,7 @@ internal sealed class KafkaImport
 
         IsEnabled = true;
         IsImage = isImage;
-        _imageDirectory = Deployment.Check(_settings, isImage);
+        _imageDirectory = Deployment.Check(_settings, isImage, workingDirectory);
         if (!isImage && Variables.GetValueOrDefault(BrokerFlags.StorageEngine.Variable) is { } store)
         {
             _storeNote = $"The store is {store}, in log.dirs. To choose another directory, set STORAGE_ENGINE";

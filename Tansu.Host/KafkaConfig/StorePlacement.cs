@@ -38,15 +38,16 @@ internal static class StorePlacement
 
     /// <summary>Returns the store's directory in <c>log.dirs</c>; null if it stays in the working directory.</summary>
     /// <exception cref="KafkaConfigException">There are several stores, or Kafka itself uses the directory.</exception>
-    public static string? OutsideImage(KafkaSettings settings)
+    public static string? OutsideImage(KafkaSettings settings, string workingDirectory)
     {
         if ((settings.Peek("log.dirs") ?? settings.Peek("log.dir")) is not { } setting)
         {
             return null;
         }
 
-        var here = Path.GetFullPath(".");
-        string[] named = [.. setting.Items.Select(Path.GetFullPath).Select(Path.TrimEndingDirectorySeparator)];
+        var here = Path.GetFullPath(workingDirectory);
+        var named = Array.ConvertAll(
+            setting.Items, one => Path.TrimEndingDirectorySeparator(Path.GetFullPath(one, here)));
         string[] used = [.. named.Append(here).Distinct().Where(HasStore)];
         if (used is [var first, var second, ..])
         {

@@ -77,16 +77,9 @@ let private placesTheStore () =
     use scratch = new Scratch()
 
     // A store in the working directory would win, and `./tansu` leaves one in the repository.
-    let before = Environment.CurrentDirectory
-    Environment.CurrentDirectory <- scratch.Path
-
-    use _ = {
-        new IDisposable with
-            member _.Dispose() = Environment.CurrentDirectory <- before
-    }
-
     let storeOf (given: string) =
-        (import (kafka given)).Variables.TryGetValue "STORAGE_ENGINE" |> snd
+        let found = KafkaImport(Map(kafka $"CONFIG=env {given}"), false, scratch.Path)
+        found.Variables.TryGetValue "STORAGE_ENGINE" |> snd
 
     let expectRejected (reason: string) given =
         Expect.throwsC (fun () -> storeOf given |> ignore) (_.Message >> has [ reason; "set STORAGE_ENGINE" ])
@@ -146,7 +139,6 @@ let tests =
             Expect.isEmpty (KafkaImport(Map(kafka ofApplications)).Variables) "the settings of applications"
 
         testCase "the store is in log.dirs, unless that is a sample value or has Kafka's own files" placesTheStore
-        |> testSequenced
 
         testCase "variables of Kubernetes and of clients cause no warning"
         <| fun () ->
