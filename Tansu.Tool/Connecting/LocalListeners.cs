@@ -46,11 +46,13 @@ internal static class LocalListeners
     private static string AddressOf(string url) => url.Split("://")[^1];
 
     /// <summary>Kafka's localhost is bound as 127.0.0.1, but its certificate has the name.</summary>
-    private static string UrlOf(Listener listener) =>
-        $"{Listener.SchemeOf(listener.Protocol)}://"
-        + ((listener.Address.Host, listener.Advertised?.Host) is ("::" or "0.0.0.0", _) or ("127.0.0.1", "localhost")
-            ? $"localhost:{listener.Address.Port}"
-            : listener.Address.Text);
+    private static string UrlOf(Listener listener)
+    {
+        var isNamed = listener.Address.Host is "::" or "0.0.0.0"
+            || (listener is { Address.Host: "127.0.0.1", Advertised.Host: var told } && Endpoint.NamesLoopback(told));
+        var address = isNamed ? $"{Endpoint.Loopback}:{listener.Address.Port}" : listener.Address.Text;
+        return $"{Listener.SchemeOf(listener.Protocol)}://{address}";
+    }
 
     private static string[] Ask() =>
         ContainerSocket.Ask(Purpose, out _)?.Split(',', StringSplitOptions.RemoveEmptyEntries) ?? [];
