@@ -42,6 +42,4 @@ let lastReleasedCommit () =
 
 /// Builds the last release, unless an earlier run has.
 let lastRelease () =
-    let commit = lastReleasedCommit ()
-    Machine.need $"released-{commit}"
-    at $"{Machine.repository}/artifacts/released/{commit}/tansu.dll"
+    at (Machine.releasedProgram (lastReleasedCommit ()))

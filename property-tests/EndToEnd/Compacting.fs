@@ -378,8 +378,7 @@ let private produceFrame (broker: RealBroker) (expected: Tansu.Codec.ErrorCode) 
 /// Has 0.10.0 store a batch, since that is the last release that accepts one without decompressing it.
 let private storeUnvalidated (scratch: Scratch) (topic: string) (frame: byte array) =
     task {
-        Machine.need "released-a04513b4"
-        let command = [ "dotnet"; $"{Machine.repository}/artifacts/released/a04513b4/tansu.dll" ]
+        let command = [ "dotnet"; Machine.releasedProgram "a04513b4" ]
         let flags = [ "--listener-url"; "tcp://127.0.0.1:0"; "--storage-engine"; scratch.Store ]
         use broker = RealBroker.Start(scratch.Path, flags, command = command)
         do! createTopic broker topic []

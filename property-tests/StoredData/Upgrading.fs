@@ -24,13 +24,7 @@ let private releases = [
 ]
 
 /// Builds a released commit. Returns the command that runs it.
-let private releasedProgram (commit: string) =
-    Machine.need $"released-{commit}"
-
-    [
-        "dotnet"
-        IO.Path.Combine(Machine.repository, "artifacts", "released", commit, "tansu.dll")
-    ]
+let private releasedProgram (commit: string) = [ "dotnet"; Machine.releasedProgram commit ]
 
 /// Broker of one version, with the port at which users authenticate.
 type private Started = { Real: RealBroker; Port: int; SecuredPort: int; MetricsPort: int; Features: Ports option }

@@ -97,6 +97,11 @@ let needClient (program: string) =
     | "node" -> need "kafkajs"
     | _ -> ()
 
+/// Builds the release of this commit, unless an earlier run has. Returns the path of its assembly.
+let releasedProgram (commit: string) =
+    need $"released-{commit}"
+    Path.Combine(repository, "artifacts", "released", commit, "tansu.dll")
+
 /// Publishes the native program if it is older than its sources. Returns its path.
 let nativeProgram () =
     Job.requireTier Tier.All "the native binary"
