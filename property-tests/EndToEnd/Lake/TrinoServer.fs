@@ -31,7 +31,7 @@ let private startJava (folder: string) (libraries: string list) (arguments: stri
     ]
 
     let info =
-        ProcessStartInfo("timeout", [ "20m"; "java"; "-cp"; classPath ] @ options @ arguments)
+        ProcessStartInfo("timeout", [ "--foreground"; "20m"; "java"; "-cp"; classPath ] @ options @ arguments)
 
     info.WorkingDirectory <- folder
     info.RedirectStandardOutput <- true
