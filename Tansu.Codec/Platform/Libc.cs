@@ -18,6 +18,22 @@ internal static unsafe partial class Libc
     /// <summary>Whether this is Linux, and its <c>off_t</c> has the 64 bits of the declarations below.</summary>
     public static bool IsLinux64 => OperatingSystem.IsLinux() && Environment.Is64BitProcess;
 
+    /// <summary>Fills a struct statx. Returns false unless Linux knows all fields of the mask.</summary>
+    public static bool TryStat(string path, uint mask, uint* found)
+    {
+        try
+        {
+            return OperatingSystem.IsLinux()
+                && StatX(WorkingDirectory, path, 0, mask, found) == 0
+                && (found[0] & mask) == mask;
+        }
+        catch (EntryPointNotFoundException)
+        {
+            // An older C library lacks the call.
+            return false;
+        }
+    }
+
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int Open(string path, int flags);
 

@@ -37,6 +37,18 @@ public static class LocalPaths
     public static string ToStoreUrl(string directory) =>
         ToUrl(Path.GetFullPath(directory)).Replace("%", "%25", StringComparison.Ordinal);
 
+    /// <summary>
+    /// Returns a text that all paths of one directory share, through symbolic links and bind mounts. It is the full
+    /// path if the directory is missing, or if this is not Linux.
+    /// </summary>
+    public static unsafe string IdentityOf(string directory)
+    {
+        // In struct statx the fifth 64 bits are the inode, and the eighteenth the device.
+        const uint Inode = 0x100;
+        var found = stackalloc ulong[32];
+        return Libc.TryStat(directory, Inode, (uint*)found) ? $"{found[17]}:{found[4]}" : Path.GetFullPath(directory);
+    }
+
     /// <summary>Opens a file that a user has named. <c>/dev/stdin</c> is standard input also on Windows.</summary>
     public static Stream OpenRead(string path) =>
         OperatingSystem.IsWindows() && path == "/dev/stdin" ? Console.OpenStandardInput() : File.OpenRead(path);

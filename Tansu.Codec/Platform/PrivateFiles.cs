@@ -137,28 +137,14 @@ public static class PrivateFiles
     /// <summary>The owner of a directory on Linux. Null if that is root, or if the directory is sticky.</summary>
     public static unsafe (uint User, uint Group)? OwnerOf(string directory)
     {
-        const uint ModeAndOwner = 0x2 | 0x8 | 0x10;
-        if (!OperatingSystem.IsLinux())
-        {
-            return null;
-        }
-
         // In struct statx the sixth 32 bits are the user, the seventh the group, and the eighth begin with the mode.
+        const uint ModeAndOwner = 0x2 | 0x8 | 0x10;
         var found = stackalloc uint[64];
-        try
-        {
-            return Libc.StatX(Libc.WorkingDirectory, directory, 0, ModeAndOwner, found) == 0
-                && (found[0] & ModeAndOwner) == ModeAndOwner
-                && found[5] != 0
-                && (*(ushort*)(found + 7) & (int)UnixFileMode.StickyBit) == 0
-                    ? (found[5], found[6])
-                    : null;
-        }
-        catch (EntryPointNotFoundException)
-        {
-            // An older C library lacks the call.
-            return null;
-        }
+        return Libc.TryStat(directory, ModeAndOwner, found)
+            && found[5] != 0
+            && (*(ushort*)(found + 7) & (int)UnixFileMode.StickyBit) == 0
+                ? (found[5], found[6])
+                : null;
     }
 
     [UnsupportedOSPlatform("windows")]

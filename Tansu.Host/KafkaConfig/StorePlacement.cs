@@ -19,7 +19,7 @@ internal static class StorePlacement
             ?? Array.Find(places, one => KafkaImagePaths.IsOnVolume(one, hasOwn && !named.Contains(one) ? "tmpfs" : ""))
             ?? KafkaImagePaths.OwnVolume;
         var earlier = Path.Combine(KafkaImagePaths.OwnVolume, Folder);
-        if (place != KafkaImagePaths.OwnVolume && Directory.Exists(earlier))
+        if (Directory.Exists(earlier) && StoreIdentity(place) != StoreIdentity(KafkaImagePaths.OwnVolume))
         {
             settings.Warnings.Add(
                 $"The earlier records in {earlier} are not served, because {place} is now mounted. "
@@ -48,7 +48,7 @@ internal static class StorePlacement
         var here = Path.GetFullPath(workingDirectory);
         var named = Array.ConvertAll(
             setting.Items, one => Path.TrimEndingDirectorySeparator(Path.GetFullPath(one, here)));
-        string[] used = [.. named.Append(here).Distinct().Where(HasStore)];
+        string[] used = [.. named.Append(here).Where(HasStore).DistinctBy(StoreIdentity)];
         if (used is [var first, var second, ..])
         {
             throw setting.Error(
@@ -86,6 +86,8 @@ internal static class StorePlacement
         return $"To run as the owner of {directory}, add `user: \"{user}\"` to the service, "
             + $"or `runAsUser: {user}` in Kubernetes.";
     }
+
+    private static string StoreIdentity(string place) => LocalPaths.IdentityOf(Path.Combine(place, Folder));
 
     private static bool HasStore(string place) => File.Exists(Path.Combine(place, Folder, "cluster"));
 
