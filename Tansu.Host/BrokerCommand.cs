@@ -98,7 +98,7 @@ public static class BrokerCommand
         await using var posts = ProduceListener.TryStart(options, tls, memory, disruptions, log);
 
         Listener[] bound = [.. listeners.All.Select(static listener => listener.Listener)];
-        using var forTools = kafka.IsImage ? LocalListeners.TryServe(bound) : null;
+        using var forTools = kafka.IsImage ? LocalListeners.TryServe(bound, kafka.ListenersOnLocalhost) : null;
         var settings = BrokerSettings.From(options, memory, bound);
         var older = new OlderBrokers(bound[0].Protocol is ListenerProtocol.Tls or ListenerProtocol.SaslTls);
         var ports = new BrokerPorts(settings, memory, listeners, log, TimeProvider.System)

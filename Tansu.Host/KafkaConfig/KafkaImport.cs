@@ -86,6 +86,10 @@ internal sealed class KafkaImport
     public string AccessRemedy =>
         $" {(_imageDirectory is null ? _storeNote : StorePlacement.AccessRemedy(_imageDirectory))}".TrimEnd();
 
+    /// <summary>The names of the listeners whose host is given as localhost.</summary>
+    public string[] ListenersOnLocalhost =>
+        [.. _listeners.Where(static one => one.IsOnLocalhost).Select(static one => one.Name)];
+
     /// <summary>The defaults for Tansu's variables.</summary>
     public IReadOnlyDictionary<string, string> Variables => _settings.Variables;
 

@@ -49,8 +49,10 @@ internal static class ListenerImport
             throw advertised!.Error($"listener {unbound.Name} is not in {source.Name}");
         }
 
-        var listeners =
-            addresses.ConvertAll(one => new ListenerSpec(one.Name, ProtocolOf(one.Name, protocols, source)));
+        var listeners = addresses.ConvertAll(one => new ListenerSpec(one.Name, ProtocolOf(one.Name, protocols, source))
+        {
+            IsOnLocalhost = !hasOwnUrl && Endpoint.NamesLoopback(one.Host),
+        });
         if (hasOwnUrl && listeners.Exists(one => one.HasSasl || one.HasTls))
         {
             throw source.Error("--listener-url (LISTENER_URL) would override its TLS or SASL; set only one of them");

@@ -5,6 +5,9 @@ namespace Tansu.Host.KafkaConfig;
 /// <summary>The name and protocol of a listener for clients.</summary>
 internal sealed record ListenerSpec(string Name, ListenerProtocol Protocol)
 {
+    /// <summary>Whether Kafka's settings give the host as localhost, which is bound as 127.0.0.1.</summary>
+    public bool IsOnLocalhost { get; init; }
+
     /// <summary>The prefix of the settings that apply only to this listener.</summary>
     public string Prefix => PrefixOf(Name);
 

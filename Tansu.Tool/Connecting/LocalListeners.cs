@@ -16,8 +16,10 @@ internal static class LocalListeners
         "To create users at startup, set KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS for the broker";
 
     /// <summary>Starts to list the URLs at which the broker's own container reaches it.</summary>
-    public static ContainerSocket? TryServe(Listener[] listeners) =>
-        ContainerSocket.TryOpen(Purpose, () => Task.FromResult(string.Join(',', listeners.Select(UrlOf))));
+    /// <param name="listeners">The bound listeners.</param>
+    /// <param name="onLocalhost">The names of those whose setting, and so their certificate, says localhost.</param>
+    public static ContainerSocket? TryServe(Listener[] listeners, string[] onLocalhost) => ContainerSocket.TryOpen(
+        Purpose, () => Task.FromResult(string.Join(',', listeners.Select(one => UrlOf(one, onLocalhost)))));
 
     /// <summary>Returns the address to use, and a note for the user.</summary>
     /// <param name="hasProperties">Whether the tool has a properties file, which may configure TLS or a login.</param>
@@ -45,11 +47,10 @@ internal static class LocalListeners
 
     private static string AddressOf(string url) => url.Split("://")[^1];
 
-    /// <summary>Kafka's localhost is bound as 127.0.0.1, but its certificate has the name.</summary>
-    private static string UrlOf(Listener listener)
+    private static string UrlOf(Listener listener, string[] onLocalhost)
     {
         var isNamed = listener.Address.Host is "::" or "0.0.0.0"
-            || (listener is { Address.Host: "127.0.0.1", Advertised.Host: var told } && Endpoint.NamesLoopback(told));
+            || onLocalhost.Contains(listener.Name, StringComparer.OrdinalIgnoreCase);
         var address = isNamed ? $"{Endpoint.Loopback}:{listener.Address.Port}" : listener.Address.Text;
         return $"{Listener.SchemeOf(listener.Protocol)}://{address}";
     }

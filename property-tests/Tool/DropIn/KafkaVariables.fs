@@ -91,6 +91,15 @@ let private placesTheStore () =
     IO.Directory.CreateDirectory $"{scratch.Path}/b/tansu-data" |> ignore
     save scratch "b/tansu-data/cluster" "" |> ignore
     Expect.equal (storeOf both) $"file://{scratch.Path}/b/tansu-data" "an existing store"
+    IO.Directory.CreateSymbolicLink($"{scratch.Path}/c", "b") |> ignore
+    let twice = $"LOG_DIRS={scratch.Path}/c,{scratch.Path}/b"
+    Expect.equal (storeOf twice) $"file://{scratch.Path}/c/tansu-data" "a link to the directory"
+
+    let link =
+        IO.Directory.CreateSymbolicLink($"{scratch.Path}/tansu-data", "b/tansu-data")
+
+    Expect.equal (storeOf both) $"file://{scratch.Path}/b/tansu-data" "a link in the working directory"
+    link.Delete()
     save scratch "a/tansu-data/cluster" "" |> ignore
     expectRejected "both" both
     save scratch "meta.properties" "" |> ignore
@@ -181,6 +190,21 @@ let tests =
                 ] do
                 let found = (import given).Variables
                 Expect.equal (found["LISTENER_URL"], found["ADVERTISED_LISTENER_URL"]) (bound, advertised) bound
+
+        testCase "tools are told localhost exactly where a listener's own setting has it"
+        <| fun () ->
+            let namedIn given = (import given).ListenersOnLocalhost
+
+            let elsewhere =
+                kafka "LISTENERS=PLAINTEXT://LocalHost:1 ADVERTISED_LISTENERS=PLAINTEXT://k:1"
+
+            Expect.equal (namedIn elsewhere) [| "PLAINTEXT" |] "with another advertised host"
+            Expect.isEmpty (namedIn (("LISTENER_URL", "tcp://127.0.0.2:1") :: elsewhere)) "with Tansu's own listener"
+
+            let byAddress =
+                kafka "LISTENERS=PLAINTEXT://127.0.0.1:1 ADVERTISED_LISTENERS=PLAINTEXT://localhost:1"
+
+            Expect.isEmpty (namedIn byAddress) "with an address"
 
         testCase "every Kafka name in the help leads to its flag"
         <| fun () ->
