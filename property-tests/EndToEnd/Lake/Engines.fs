@@ -220,7 +220,14 @@ let private withJavaCatalog (test: Scratch -> FlaggedBroker -> string -> unit) (
     test scratch broker $"http://127.0.0.1:{port}"
 
 /// Does a table's upkeep without any history, which a broker does not allow.
-let private expire (scratch: Scratch) (url: string) (topic: string) (isUpsert: bool) =
+let private expire (scratch: Scratch) (broker: FlaggedBroker) (url: string) (topic: string) (isUpsert: bool) =
+    // An upsert table rejects a topic with another id.
+    let described =
+        CommandLine.Running.succeedJson broker.Process.Bootstrap [ "topic"; "describe"; topic ]
+
+    let idText = CommandLine.Running.text "topics.0.id" described.Result
+    let topicId = Guid(Buffers.Text.Base64Url.DecodeFromChars(idText.AsSpan()), true)
+
     let catalog, none =
         Tansu.Lake.Catalogs.RestCatalogSettings(Uri url), Threading.CancellationToken.None
 
@@ -228,7 +235,7 @@ let private expire (scratch: Scratch) (url: string) (topic: string) (isUpsert: b
         LakeConnection.Open($"file://{scratch.Path}/tansu", [], catalog, Tansu.Adapters.Stores.StoreOptions.Default)
 
     let settings =
-        TableSettings(topic, Guid.Empty, TableFormat.Iceberg, History = TimeSpan.Zero, IsUpsert = isUpsert)
+        TableSettings(topic, topicId, TableFormat.Iceberg, History = TimeSpan.Zero, IsUpsert = isUpsert)
 
     until "the upkeep" (fun () ->
         let opening =
@@ -252,7 +259,7 @@ let private javaCatalog (scratch: Scratch) broker (url: string) =
     for value in [ "a"; "b"; "c" ] do
         feed broker "t" [ "k", value; null, "dead" ]
 
-    expire scratch url "t" true
+    expire scratch broker url "t" true
     Expect.equal (countOf "snapshots", countOf "partition-specs") (1, 1) "snapshots and specs"
     Expect.isNonEmpty (Directory.GetFiles $"{scratch.Path}/tansu_dead_letters/t/data") "the dead letters"
 
@@ -352,7 +359,7 @@ let private trino (scratch: Scratch) broker (url: string) =
                     trino.Run $"SELECT count(value) FROM {catalog}.tansu.{mode}"
 
                 let before = countIn "java"
-                expire scratch url mode (mode = "upsert")
+                expire scratch broker url mode (mode = "upsert")
                 Expect.equal (countIn "broker") before "after the upkeep, by the broker's catalog"
 
             let configs =
