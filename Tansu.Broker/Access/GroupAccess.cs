@@ -44,6 +44,10 @@ internal sealed class GroupAccess(BrokerAccess common, Func<RequestContext, bool
             : found;
     }
 
+    /// <summary>Whether a restore keeps a group empty, by the catalog as this broker knows it.</summary>
+    public bool IsPaused(ClusterShard shard, string groupId) => shard.Groups.Find(groupId) is { } group
+        && GroupPause.isPaused(shard.Replica.NowMs, Cluster.Catalog, group);
+
     /// <summary>Catches up, and returns a lookup of the named groups that the client may describe.</summary>
     public async ValueTask<(Func<string, Group?> Find, ErrorCode Error)> ReadGroupsAsync(
         RequestContext context, string[] groupIds, bool needsOffsets = false)

@@ -55,7 +55,14 @@ internal sealed class OffsetCommitHandler(GroupAccess groupAccess, TopicAccess t
             return Respond(request, () => denied);
         }
 
+        // A removed aiokafka member commits without its id, and retries an unknown partition until the restore has
+        // created it. That commit would overwrite the restored offsets, so send an error that ends the retries.
         var batch = Collect(context, request, byId);
+        if (batch.HasUnknownPartition && groupAccess.IsPaused(shard, request.GroupId))
+        {
+            return Respond(request, static () => ErrorCode.UnknownMemberId);
+        }
+
         if (batch.Offsets.Count == 0)
         {
             return Respond(request, batch.NextError);

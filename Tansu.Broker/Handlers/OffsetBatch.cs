@@ -13,6 +13,9 @@ internal sealed class OffsetBatch(bool byId)
     /// <summary>The offsets of partitions that exist and that the client may read.</summary>
     public List<OffsetToCommit> Offsets { get; } = [];
 
+    /// <summary>Whether the request names a partition that does not exist.</summary>
+    public bool HasUnknownPartition => _errors.Contains(ErrorCode.UnknownTopicOrPartition);
+
     /// <summary>Adds the request's next partition, with the result of looking up its topic.</summary>
     public void Add((Topic? Topic, ErrorCode Error) found, int partition, long offset, int epoch, string? metadata)
     {

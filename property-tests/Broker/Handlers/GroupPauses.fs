@@ -202,6 +202,26 @@ let tests =
                 do! resumes ErrorCode.CoordinatorLoadInProgress classic rig one other
             })
 
+        deleted "a paused group ends the retries of a commit for a missing partition" true (fun rig one other ->
+            task {
+                let errors () =
+                    commit other (commitRequest "g" "t" [ 1, 0L; 0, 0L ])
+
+                let! before = errors ()
+                Expect.equal before [ ErrorCode.UnknownTopicOrPartition; ErrorCode.None ] "without a pause"
+
+                let client = classic ()
+                do! client other false |> expect ErrorCode.None "the join"
+                let restoring = undelete one "t"
+                do! rig.Sleep(seconds 5.0)
+                let! paused = errors ()
+                Expect.equal paused [ ErrorCode.UnknownMemberId; ErrorCode.UnknownMemberId ] "in the pause"
+
+                let! failure = restoring
+                let! offsets = committed other "g"
+                Expect.equal (failure, offsets) ("", [ ("t", 0), 5L ]) "the undelete"
+            })
+
         deleted "a group pauses even if the re-created topic was deleted too" true (fun rig one other ->
             task {
                 do! delete one
