@@ -204,18 +204,14 @@ let tests =
 
         deleted "a paused group ends the retries of a commit for a missing partition" true (fun rig one other ->
             task {
-                let errors () =
-                    commit other (commitRequest "g" "t" [ 1, 0L; 0, 0L ])
+                let errorsOf group =
+                    commit other (commitRequest group "t" [ 1, 0L; 0, 0L ])
 
-                let! before = errors ()
-                Expect.equal before [ ErrorCode.UnknownTopicOrPartition; ErrorCode.None ] "without a pause"
-
-                let client = classic ()
-                do! client other false |> expect ErrorCode.None "the join"
-                let restoring = undelete one "t"
-                do! rig.Sleep(seconds 5.0)
-                let! paused = errors ()
-                Expect.equal paused [ ErrorCode.UnknownMemberId; ErrorCode.UnknownMemberId ] "in the pause"
+                let! restoring, _ = pause rig one other (classic ())
+                let! paused = errorsOf "g"
+                Expect.equal paused [ ErrorCode.UnknownMemberId; ErrorCode.UnknownMemberId ] "the paused group"
+                let! unpaused = errorsOf "h"
+                Expect.equal unpaused [ ErrorCode.UnknownTopicOrPartition; ErrorCode.None ] "another group"
 
                 let! failure = restoring
                 let! offsets = committed other "g"
