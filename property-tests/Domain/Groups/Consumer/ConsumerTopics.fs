@@ -176,6 +176,15 @@ let private expressions = [
 
             Expect.equal (subscribers world) expected "the members that get the topic"
 
+    testCase "members with the same long subscription share one list in memory"
+    <| fun () ->
+        let topicNames = [ for number in 100..199 -> $"u{number}" ]
+        let world = nothing |> joinsWith "" topicNames "a" |> joinsWith "" topicNames "b"
+        let namesOf memberId = (consumerOf memberId world).Subscription.Names
+
+        Expect.sequenceEqual (namesOf "b") topicNames "the names"
+        Expect.isTrue (obj.ReferenceEquals(namesOf "a", namesOf "b")) "one list"
+
     testCase "a member ignores the matches of an expression that is not its own"
     <| fun () ->
         let world = nothing |> joinsWith "t.*" [] "a" |> findsTopic
