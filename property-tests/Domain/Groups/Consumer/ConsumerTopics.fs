@@ -180,7 +180,9 @@ let private expressions = [
     <| fun () ->
         let topicNames = [ for number in 100..199 -> $"u{number}" ]
         let world = nothing |> joinsWith "" topicNames "a" |> joinsWith "" topicNames "b"
-        let namesOf memberId = (consumerOf memberId world).Subscription.Names
+
+        let namesOf memberId =
+            (consumerOf memberId world).Subscription.Names
 
         Expect.sequenceEqual (namesOf "b") topicNames "the names"
         Expect.isTrue (obj.ReferenceEquals(namesOf "a", namesOf "b")) "one list"
