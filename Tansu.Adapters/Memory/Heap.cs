@@ -8,6 +8,10 @@ public static class Heap
 {
     private static volatile Watcher? _watcher;
 
+    /// <summary>Whether this thread is in the first attempt of <see cref="AllocateWithRetry"/>.</summary>
+    [field: ThreadStatic]
+    public static bool WillRetry { get; private set; }
+
     /// <summary>Calls <paramref name="makeRoom"/> with each array's length, until the result is disposed.</summary>
     public static IDisposable Watch(Action<long> makeRoom) => _watcher = new Watcher(makeRoom);
 
@@ -15,6 +19,28 @@ public static class Heap
     public static byte[] Allocate(int length)
     {
         _watcher?.MakeRoom(length);
+        return AllocateWithRetry(length);
+    }
+
+    /// <summary>Like <see cref="Allocate"/>, but releases optional memory only if the array does not fit.</summary>
+    public static byte[] AllocateWithRetry(int length)
+    {
+        WillRetry = true;
+        try
+        {
+            return GC.AllocateUninitializedArray<byte>(length);
+        }
+        catch (OutOfMemoryException)
+        {
+            // The limit also counts the free regions that the collector keeps, which can be a quarter of the heap.
+        }
+        finally
+        {
+            WillRetry = false;
+        }
+
+        _watcher?.MakeRoom(int.MaxValue);
+        GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
         return GC.AllocateUninitializedArray<byte>(length);
     }
 

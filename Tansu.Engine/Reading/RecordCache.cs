@@ -1,3 +1,4 @@
+using Tansu.Adapters.Memory;
 using Tansu.Adapters.Threads;
 using Tansu.Codec.Platform;
 
@@ -273,7 +274,7 @@ public sealed partial class RecordCache(long capacityBytes, int regions = Record
         try
         {
             Shrink(MeasureLimit(length), unused: null);
-            var memory = GC.AllocateUninitializedArray<byte>(length);
+            var memory = Heap.AllocateWithRetry(length);
             SystemPages.PreferLargePages(memory);
             return memory;
         }

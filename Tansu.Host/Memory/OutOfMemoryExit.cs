@@ -1,5 +1,6 @@
 using System.Runtime.ExceptionServices;
 using System.Text;
+using Tansu.Adapters.Memory;
 using Tansu.Adapters.Threads;
 using Tansu.Codec.Platform;
 
@@ -39,7 +40,8 @@ internal sealed class OutOfMemoryExit : IDisposable
     /// <summary>
     /// Whether an exception on this thread ends the process. .NET also reports a limit on threads as a lack of memory.
     /// </summary>
-    internal static bool IsFatal(Exception thrown) => thrown is OutOfMemoryException && !ThisThread.IsStartingAnother;
+    internal static bool IsFatal(Exception thrown) =>
+        thrown is OutOfMemoryException && !ThisThread.IsStartingAnother && !Heap.WillRetry;
 
     private void OnThrown(object? sender, FirstChanceExceptionEventArgs thrown)
     {

@@ -1,3 +1,4 @@
+using Tansu.Adapters.Memory;
 using Tansu.Codec.Records;
 
 namespace Tansu.Adapters.Stores;
@@ -67,7 +68,7 @@ internal static class HeadReader
         CancellationToken cancellationToken)
     {
         var start = open.Index[begin].Position;
-        var buffer = GC.AllocateUninitializedArray<byte>((int)(open.Index[end - 1].PayloadPosition - start));
+        var buffer = Heap.AllocateWithRetry((int)(open.Index[end - 1].PayloadPosition - start));
         var filled = await DurableFile.FillAsync(readers, open.Handle, buffer, start, cancellationToken).ConfigureAwait(false);
         for (var i = begin; i < end; i++)
         {

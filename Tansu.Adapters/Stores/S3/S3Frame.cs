@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Buffers.Binary;
+using Tansu.Adapters.Memory;
 using Tansu.Codec;
 using Tansu.Codec.Records;
 
@@ -75,7 +76,7 @@ internal readonly record struct S3Frame(ushort Version, S3Kind Kind, long Number
                 $"{head.Length + payloadLength} bytes exceed the maximum object size.", nameof(payload));
         }
 
-        var bytes = GC.AllocateUninitializedArray<byte>(Size + (int)(head.Length + payload.Length));
+        var bytes = Heap.AllocateWithRetry(Size + (int)(head.Length + payload.Length));
         Magic.CopyTo(bytes);
         BinaryPrimitives.WriteUInt16LittleEndian(bytes.AsSpan(4), CurrentVersion);
         BinaryPrimitives.WriteUInt16LittleEndian(bytes.AsSpan(6), (ushort)kind);

@@ -186,11 +186,23 @@ let private retaining =
             one.Cache.GiveWay 10_000L
             Expect.equal (one.Cached, one.Cache.RetainedBytes) ([ 17..20 ], 0L) "for a huge array")
 
-        testCase "hears of the arrays of requests" (fun () ->
+        // Separate tests would replace each other's watcher, of which a process has one.
+        testCase "hears of the arrays of requests, and of a failed one before that ends the broker" (fun () ->
             let lengths = Collections.Concurrent.ConcurrentBag<int64>()
             use _ = Heap.Watch(fun length -> lengths.Add length)
             let array = RequestArrays(0L).Rent 900_000
-            Expect.contains lengths array.LongLength "the lengths")
+            Expect.contains lengths array.LongLength "the lengths"
+
+            let thread, endsBroker = Thread.CurrentThread, ResizeArray<bool>()
+
+            use _ =
+                AppDomain.CurrentDomain.FirstChanceException.Subscribe(fun thrown ->
+                    if Thread.CurrentThread = thread then
+                        endsBroker.Add(Tansu.Host.Memory.OutOfMemoryExit.IsFatal thrown.Exception))
+
+            Expect.throwsT<OutOfMemoryException> (fun () -> Heap.Allocate(Array.MaxLength + 1) |> ignore) "too long"
+            Expect.sequenceEqual (Seq.distinct endsBroker) [ false; true ] "only the second attempt is fatal"
+            Expect.contains lengths (int64 Int32.MaxValue) "the cache is asked for all that it retains")
 
         testCase "retains few regions that slow consumers are reading" (fun () ->
             let one = Retainer 100_000L
