@@ -1,3 +1,5 @@
+using Tansu.Adapters.Threads;
+
 namespace Tansu.Adapters.Memory;
 
 /// <summary>
@@ -7,10 +9,6 @@ namespace Tansu.Adapters.Memory;
 public static class Heap
 {
     private static volatile Watcher? _watcher;
-
-    /// <summary>Whether this thread is in the first attempt of <see cref="AllocateWithRetry"/>.</summary>
-    [field: ThreadStatic]
-    public static bool WillRetry { get; private set; }
 
     /// <summary>Calls <paramref name="makeRoom"/> with each array's length, until the result is disposed.</summary>
     public static IDisposable Watch(Action<long> makeRoom) => _watcher = new Watcher(makeRoom);
@@ -25,7 +23,7 @@ public static class Heap
     /// <summary>Like <see cref="Allocate"/>, but releases optional memory only if the array does not fit.</summary>
     public static byte[] AllocateWithRetry(int length)
     {
-        WillRetry = true;
+        ThisThread.HandlesOutOfMemory = true;
         try
         {
             return GC.AllocateUninitializedArray<byte>(length);
@@ -36,13 +34,17 @@ public static class Heap
         }
         finally
         {
-            WillRetry = false;
+            ThisThread.HandlesOutOfMemory = false;
         }
 
         _watcher?.MakeRoom(int.MaxValue);
-        GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+        FreeUnusedRegions();
         return GC.AllocateUninitializedArray<byte>(length);
     }
+
+    /// <summary>Collects all garbage, and returns the free regions that the collector would otherwise keep.</summary>
+    public static void FreeUnusedRegions() =>
+        GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
 
     /// <summary>Measures the heap of the process against the garbage collector's limit.</summary>
     public static HeapUsage Measure(long limitBytes) =>

@@ -35,9 +35,9 @@ public static class ThisThread
     [ThreadStatic]
     private static List<TaskCompletionSource>? waiters;
 
-    /// <summary>Whether this thread is starting another, and can go on without it.</summary>
+    /// <summary>Whether this thread can go on if the array or the thread that it is creating gets no memory.</summary>
     [field: ThreadStatic]
-    public static bool IsStartingAnother { get; internal set; }
+    public static bool HandlesOutOfMemory { get; internal set; }
 
     /// <summary>Whether this thread is serving clients, and then runs the loops that get commands.</summary>
     public static bool IsLent => postponesLoops && postponesWaiters;

@@ -1,6 +1,5 @@
 using System.Runtime.ExceptionServices;
 using System.Text;
-using Tansu.Adapters.Memory;
 using Tansu.Adapters.Threads;
 using Tansu.Codec.Platform;
 
@@ -40,8 +39,7 @@ internal sealed class OutOfMemoryExit : IDisposable
     /// <summary>
     /// Whether an exception on this thread ends the process. .NET also reports a limit on threads as a lack of memory.
     /// </summary>
-    internal static bool IsFatal(Exception thrown) =>
-        thrown is OutOfMemoryException && !ThisThread.IsStartingAnother && !Heap.WillRetry;
+    internal static bool IsFatal(Exception thrown) => thrown is OutOfMemoryException && !ThisThread.HandlesOutOfMemory;
 
     private void OnThrown(object? sender, FirstChanceExceptionEventArgs thrown)
     {

@@ -1,4 +1,5 @@
 using System.Runtime;
+using Tansu.Adapters.Memory;
 
 namespace Tansu.Host.Memory;
 
@@ -109,6 +110,5 @@ public sealed class StartHeap(long heapBytes)
     /// Frees the memory that was set aside for a pause, also if the pause was refused or has ended by itself. The
     /// collector would keep it for small objects, and then find no room for a large one.
     /// </summary>
-    private static void GiveBack() =>
-        GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+    private static void GiveBack() => Heap.FreeUnusedRegions();
 }

@@ -83,7 +83,7 @@ internal sealed class IoThreads(string name, int maxThreads, Action<Thread>? sta
     private bool TryStart()
     {
         var thread = new Thread(Loop) { Name = name, IsBackground = true };
-        ThisThread.IsStartingAnother = true;
+        ThisThread.HandlesOutOfMemory = true;
         try
         {
             _start(thread);
@@ -96,7 +96,7 @@ internal sealed class IoThreads(string name, int maxThreads, Action<Thread>? sta
         }
         finally
         {
-            ThisThread.IsStartingAnother = false;
+            ThisThread.HandlesOutOfMemory = false;
         }
     }
 
