@@ -9,7 +9,11 @@ open Tansu.PropertyTests
 /// Prefix of a command that records its system calls in a file. The command keeps its process id, for signals.
 let traceTo (file: string) =
     Machine.need "strace"
-    [ "strace"; "-D"; "-f"; "--seccomp-bpf"; "-e"; "trace=%file,mmap"; "-o"; file ]
+
+    // The garbage collector repeats its signal until a thread stops, and can do so faster than strace delivers it.
+    // Without a limit on the queue, the thread then only handles signals, and the program hangs.
+    [ "prlimit"; "--sigpending=16" ]
+    @ [ "strace"; "-D"; "-f"; "--seccomp-bpf"; "-e"; "trace=%file,mmap"; "-o"; file ]
 
 /// Matches a search for a library, successful or not, and the mapping of any file as code.
 let private libraryUse =
