@@ -87,14 +87,8 @@ let private staying =
             |> List.filter (fun one -> one.method = "GET" && hasRecords one.key (one.headers.TryFind "range"))
             |> List.countBy _.key
 
-        // On a busy machine the store answers late, and a broker then hedges its request.
-        let hedged =
-            List.sum [
-                for index in 0..2 -> int (brokers[index].Metric "tansu_store_hedged_requests_total")
-            ]
-
         Expect.isNonEmpty gets "entries and data objects"
-        Expect.isLessThanOrEqual (List.sumBy snd gets - gets.Length) hedged $"repeated GETs in {gets}")
+        Expect.allEqual (List.map snd gets) 1 "GETs of each")
 
 let private changing =
     testCase "a producer goes on long before a lease ends when brokers are killed, join and stop" (fun () ->
